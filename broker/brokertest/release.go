@@ -1,6 +1,7 @@
 package brokertest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,9 @@ type release struct {
 	major, minor int
 }
 
+// lastOfSeries is the release that a short name stands for. Releases before 1.0 have three numbers.
+var lastOfSeries = map[string]string{"0.8": "0.8.2", "0.9": "0.9.0", "0.10": "0.10.2", "0.11": "0.11.0"}
+
 // releaseOption separates the option "as=2.8" from the configuration. It returns nil if there is none.
 func releaseOption(options []string) (*release, []string, error) {
 	i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "as=") })
@@ -26,7 +30,7 @@ func releaseOption(options []string) (*release, []string, error) {
 		return nil, options, nil
 	}
 	name := strings.TrimPrefix(options[i], "as=")
-	r := &release{name: name, versions: kversion.FromString(name)}
+	r := &release{name: name, versions: kversion.FromString(cmp.Or(lastOfSeries[name], name))}
 	if r.versions == nil {
 		return nil, nil, fmt.Errorf("as=%s: there is no such release of Apache Kafka; the releases are 0.8.0 to 4.4, such as 0.10.2, 2.8 and 4.0", name)
 	}
@@ -44,6 +48,7 @@ var lowest = map[int16]int16{
 	protocol.KeyOffsetForLeaderEpoch: 2, protocol.KeyWriteTxnMarkers: 1, protocol.KeyDescribeACLs: 1, protocol.KeyCreateACLs: 1, protocol.KeyDeleteACLs: 1, protocol.KeyDescribeConfigs: 1,
 	protocol.KeyAlterReplicaLogDirs: 1, protocol.KeyDescribeLogDirs: 1, protocol.KeyCreateDelegationToken: 1, protocol.KeyRenewDelegationToken: 1, protocol.KeyExpireDelegationToken: 1,
 	protocol.KeyDescribeDelegationToken: 1, protocol.KeyAlterPartition: 2,
+	protocol.KeyShareGroupHeartbeat: 1, protocol.KeyShareGroupDescribe: 1, protocol.KeyShareFetch: 1, protocol.KeyShareAcknowledge: 1,
 }
 
 // versionsOf returns the lowest and the highest version that the release lists for an API.
@@ -51,6 +56,9 @@ func (r *release) versionsOf(key int16) (low, high int16, ok bool) {
 	high, ok = r.versions.LookupMaxKeyVersion(key)
 	if r.since(4, 0) {
 		low = min(lowest[key], high)
+	}
+	if key == protocol.KeyJoinGroup && r.since(4, 0) && !r.since(4, 1) {
+		low = 2 // versions 0 and 1 came back later (KAFKA-19444)
 	}
 	return low, high, ok
 }

@@ -1,6 +1,7 @@
 package brokertest_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,56 +17,75 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 )
 
-func TestBrokerHasTheVersionsOfAnOlderRelease(t *testing.T) {
-	for _, release := range []string{"0.9.0", "0.10.0", "1.1", "2.3", "2.8", "3.9", "4.0", "4.4"} {
+// The lowest and the highest version of each API are those of franz-go's table, in every release that has ApiVersions.
+func TestAPIVersionsAreThoseOfEachRelease(t *testing.T) {
+	for _, release := range kversion.VersionStrings() {
+		want := kversion.FromString(release)
+		if !want.HasKey(int16(kmsg.ApiVersions)) {
+			continue
+		}
 		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			b := brokertest.Start(t, "as="+release)
-			want := kversion.FromString(release)
-			_, lists := want.LookupMaxKeyVersion(int16(kmsg.ApiVersions))
-			var versions *kversion.Versions
-			if !lists {
-				versions = want // the client cannot ask
-			}
-			cl := client(t, b, kgo.MaxVersions(versions), kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("g"), kgo.FetchMaxWait(100*time.Millisecond), kgo.DisableIdempotentWrite(),
-				kgo.ProduceRequestTimeout(time.Minute), kgo.RequestTimeoutOverhead(time.Minute))
-			if lists {
-				answer, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got := map[int16]int16{}
-				for _, k := range answer.ApiKeys {
-					got[k.ApiKey] = k.MaxVersion
-				}
-				want.EachMaxKeyVersion(func(key, version int16) {
-					if v, ok := got[key]; !ok || v != version {
-						t.Errorf("%s: the highest version is %d, and %d in the release", kmsg.NameForKey(key), v, version)
-					}
-					delete(got, key)
-				})
-				if len(got) > 0 {
-					t.Errorf("the release does not have %v", got)
-				}
-			}
-			if err := cl.ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); err != nil {
+			cl := client(t, brokertest.Start(t, "as="+release), kgo.RequestTimeoutOverhead(time.Minute))
+			answer, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl.SeedBrokers()[0])
+			if err != nil {
 				t.Fatal(err)
 			}
-			for got := 0; got == 0; {
-				fetches := cl.PollFetches(t.Context())
-				if err := fetches.Err0(); err != nil {
-					t.Fatal(err)
-				}
-				got += fetches.NumRecords()
+			if !kversion.FromApiVersionsResponse(answer).Equal(want) {
+				t.Errorf("the broker lists %v\nThe highest versions of the release are:\n%v", answer.ApiKeys, want)
 			}
 		})
 	}
+}
+
+// franz-go with its defaults produces, consumes in a group and commits. The next member begins at the committed offset.
+func TestFranzGoWorksWithOlderReleases(t *testing.T) {
+	for _, release := range []string{"0.9", "0.10.0", "0.10", "1.1", "2.3", "2.8", "3.9", "4.0", "4.4"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			b := brokertest.Start(t, "as="+release, "offsets.topic.num.partitions=1")
+			b.RecordRequests(t)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			options := []kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("g"), kgo.FetchMaxWait(100 * time.Millisecond),
+				kgo.ProduceRequestTimeout(time.Minute), kgo.RequestTimeoutOverhead(time.Minute)}
+			if release == "0.9" {
+				options = append(options, kgo.MaxVersions(kversion.V0_9_0())) // the client cannot ask
+			}
+			for _, value := range []string{"one", "two"} {
+				cl := client(t, b, options...)
+				if err := cl.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+				var records []*kgo.Record
+				for len(records) == 0 {
+					fetches := cl.PollFetches(ctx)
+					if err := fetches.Err(); err != nil {
+						t.Fatal(err)
+					}
+					records = fetches.Records()
+				}
+				if len(records) != 1 || string(records[0].Value) != value {
+					t.Fatalf("%d records, of which the first is %q; want only %q", len(records), records[0].Value, value)
+				}
+				if err := cl.CommitRecords(ctx, records...); err != nil {
+					t.Fatal(err)
+				}
+				cl.Close()
+			}
+		})
+	}
+}
+
+func TestOlderReleaseHasItsVersionsAfterLogin(t *testing.T) {
 	secured := brokertest.Start(t, "as=2.8", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
 		"sasl.mechanism.inter.broker.protocol=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`)
 	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client(t, secured, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
 	if highest, _ := kversion.FromString("2.8").LookupMaxKeyVersion(int16(kmsg.Metadata)); err != nil || metadata.Version != highest {
 		t.Errorf("after a login: %+v, %v", metadata, err)
 	}
+}
+
+func TestUnknownReleaseIsRefused(t *testing.T) {
 	if b, err := brokertest.Open("as=5.7"); err == nil || !strings.Contains(err.Error(), "no such release") {
 		t.Errorf("a release that does not exist: %v", err)
 		b.Close()
