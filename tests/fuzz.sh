@@ -22,7 +22,7 @@ families=(
 	"tls auth/tlsconf auth/internal/javaregexp"
 	"configuration broker/config"
 	"telemetry broker"
-	"schemas broker/registry/avro broker/registry/jsonschema broker/registry/protobuf"
+	"schemas broker/registry/avro broker/registry/jsonschema broker/registry/protobuf broker/registry/serde"
 )
 
 # targets prints "directory target" for the packages given, each with an optional pattern of names.

@@ -231,7 +231,12 @@ func (s *Server) end(c *connection) {
 
 func (s *Server) withCaller(r *http.Request, c *connection, who auth.Principal) *http.Request {
 	caller := &request.Caller{Context: s.opts.Context, Principal: who, Host: c.address, Listener: s.Name(), Connection: c.id, API: r.Method}
-	return r.WithContext(context.WithValue(r.Context(), callerKey{}, caller))
+	return WithCaller(r, caller)
+}
+
+// WithCaller returns a copy of a request for which CallerOf returns who.
+func WithCaller(r *http.Request, who *request.Caller) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), callerKey{}, who))
 }
 
 // handle calls the handler and returns a panic as an error, because one request must not end the broker.

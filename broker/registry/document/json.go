@@ -3,9 +3,6 @@ package document
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 )
@@ -62,6 +59,12 @@ func (v *Value) Get(key string) *Value {
 
 // AppendText appends a text as JSON. It escapes no more than necessary.
 func AppendText(b *bytes.Buffer, text string) {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+		b.WriteByte('"')
+		b.WriteString(text)
+		b.WriteByte('"')
+		return
+	}
 	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false)
 	e.Encode(text)
@@ -111,106 +114,4 @@ func (v *Value) Compact(sorted bool) string {
 	var b bytes.Buffer
 	v.AppendTo(&b, sorted)
 	return b.String()
-}
-
-type reader struct {
-	d      *json.Decoder
-	values int
-}
-
-// Parse reads a schema.
-func Parse(text string) (Value, error) {
-	if len(text) > MaxTextBytes {
-		return Value{}, fmt.Errorf("the schema has %d bytes, more than %d", len(text), MaxTextBytes)
-	}
-	r := reader{d: json.NewDecoder(strings.NewReader(text))}
-	r.d.UseNumber()
-	v, err := r.read(0)
-	if errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil {
-		return Value{}, fmt.Errorf("the schema is not valid JSON: %w", err)
-	}
-	if _, err := r.d.Token(); err != io.EOF {
-		return Value{}, errors.New("the schema is not valid JSON: there is more after its end")
-	}
-	return v, nil
-}
-
-func (r *reader) read(depth int) (v Value, err error) {
-	token, err := r.d.Token()
-	if err != nil {
-		return v, err
-	}
-	if r.values++; r.values > MaxValues {
-		return v, fmt.Errorf("more than %d values", MaxValues)
-	}
-	if depth > MaxDepth {
-		return v, fmt.Errorf("more than %d values in each other", MaxDepth)
-	}
-	switch token := token.(type) {
-	case nil:
-		return Value{Kind: Null, Text: "null"}, nil
-	case bool:
-		return Value{Kind: Boolean, Text: fmt.Sprint(token)}, nil
-	case json.Number:
-		return Value{Kind: Number, Text: token.String()}, nil
-	case string:
-		return Value{Kind: Text, Text: token}, nil
-	case json.Delim:
-		if token == '[' {
-			return r.readArray(depth)
-		}
-		return r.readObject(depth)
-	}
-	return v, errors.New("unknown token")
-}
-
-func (r *reader) readArray(depth int) (Value, error) {
-	v := Value{Kind: Array}
-	for r.d.More() {
-		item, err := r.read(depth + 1)
-		if err != nil {
-			return v, err
-		}
-		v.Items = append(v.Items, item)
-	}
-	_, err := r.d.Token()
-	return v, err
-}
-
-func (r *reader) readObject(depth int) (Value, error) {
-	v := Value{Kind: Object}
-	for r.d.More() {
-		token, err := r.d.Token()
-		if err != nil {
-			return v, err
-		}
-		key, _ := token.(string) // the decoder takes nothing else for a key
-		if v.Get(key) != nil {
-			return v, fmt.Errorf("%.100q is there twice", key)
-		}
-		item, err := r.read(depth + 1)
-		if err != nil {
-			return v, err
-		}
-		v.Keys, v.Items = append(v.Keys, key), append(v.Items, item)
-		v.notePlaces()
-	}
-	_, err := r.d.Token()
-	return v, err
-}
-
-// notePlaces adds the last key to places, or begins them if the object has become large.
-func (v *Value) notePlaces() {
-	last := len(v.Keys) - 1
-	if v.places != nil {
-		v.places[v.Keys[last]] = last
-	} else if len(v.Keys) == largeObject {
-		v.places = make(map[string]int, 2*largeObject)
-		for i, key := range v.Keys {
-			v.places[key] = i
-		}
-	}
 }

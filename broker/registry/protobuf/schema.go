@@ -22,6 +22,8 @@ import (
 type Schema struct {
 	text string
 	file *descriptorpb.FileDescriptorProto // with the full names of all types
+
+	linked linker.File
 }
 
 // fileName is the name of a schema itself, for messages. No import has it.
@@ -57,7 +59,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	if !ok {
 		return nil, errors.New("the schema is not linked")
 	}
-	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto()}, nil
+	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result}, nil
 }
 
 // read reads one file without those that it imports.

@@ -1,0 +1,45 @@
+package document
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// MaxDataBytes bounds a key or a value of a record, as JSON and in the format of its schema. MaxValues and MaxDepth
+// bound it too.
+const MaxDataBytes = 8 << 20
+
+// ErrDataTooLarge means that a key or a value exceeds a bound, or takes too many steps to check. It may be valid.
+var ErrDataTooLarge = fmt.Errorf("the data is too large or too complex: at most %d bytes and %d values are converted", MaxDataBytes, MaxValues)
+
+// Mismatch says where data does not fit its schema, and why. Its text is made on demand, because most mismatches only
+// rule out one of several alternatives.
+type Mismatch struct {
+	format string
+	args   []any
+	path   []string // the innermost field first
+}
+
+// Mismatchf returns a Mismatch. The arguments are values, or texts of which it shows the beginning.
+func Mismatchf(format string, args ...any) error { return &Mismatch{format: format, args: args} }
+
+// In adds a field to the place of err, if that is a Mismatch, and returns err.
+func In(field string, err error) error {
+	if m, ok := err.(*Mismatch); ok {
+		m.path = append(m.path, Shown(field))
+	}
+	return err
+}
+
+// Error returns the place and the reason.
+func (m *Mismatch) Error() string {
+	path, args := slices.Clone(m.path), slices.Clone(m.args)
+	slices.Reverse(path)
+	for i, a := range args {
+		if text, ok := a.(string); ok {
+			args[i] = Shown(text)
+		}
+	}
+	return fmt.Sprintf(m.format, args...) + " (at /" + strings.Join(path, "/") + ")"
+}

@@ -1,0 +1,150 @@
+package serde
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+func codecOf(t testing.TB, kind sr.SchemaType, text string) *Codec {
+	t.Helper()
+	c, err := newCodec(7, sr.Schema{Type: kind, Schema: text}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+const (
+	header = "\x00\x00\x00\x00\x07"
+	list   = `{"type":"record","name":"L","namespace":"x","fields":[{"name":"n","type":"int","default":3},{"name":"next","type":["null","L"],"default":null}]}`
+	order  = `syntax="proto3"; package shop; import "google/protobuf/any.proto";
+		message Order { int32 id = 1; repeated Order parts = 2; google.protobuf.Any extra = 3; repeated bool flags = 4; }
+		message Other { message Inner { string s = 1; } }`
+)
+
+func TestDataAndJSON(t *testing.T) {
+	for _, tt := range []struct {
+		kind                  sr.SchemaType
+		schema, message, text string
+		wire                  string // hex
+		back                  string // if it is not text
+	}{
+		// The first three are the examples of Avro's specification.
+		{kind: sr.TypeAvro, schema: `{"type":"record","name":"t","fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}`, text: `{"a":27,"b":"foo"}`, wire: "3606666f6f"},
+		{kind: sr.TypeAvro, schema: `{"type":"array","items":"long"}`, text: `[3,27]`, wire: "04063600"},
+		{kind: sr.TypeAvro, schema: `["null","string"]`, text: `{"string":"a"}`, wire: "020261"},
+		{kind: sr.TypeAvro, schema: `["null","double","string"]`, text: `"NaN"`, wire: "04064e614e", back: `{"string":"NaN"}`},
+		{kind: sr.TypeAvro, schema: `"long"`, text: `-9223372036854775808`, wire: "ffffffffffffffffff01"},
+		{kind: sr.TypeAvro, schema: `"float"`, text: `0.1`, wire: "cdcccc3d"},
+		{kind: sr.TypeAvro, schema: `"double"`, text: `"-Infinity"`, wire: "000000000000f0ff"},
+		{kind: sr.TypeAvro, schema: `"bytes"`, text: `"\u0000ÿ"`, wire: "0400ff"},
+		{kind: sr.TypeAvro, schema: `{"type":"map","values":{"type":"enum","name":"E","symbols":["A","B"]}}`, text: `{"é":"B"}`, wire: "0204c3a90200"},
+		{kind: sr.TypeAvro, schema: list, text: `{"next":{"n":1}}`, wire: "06020200", back: `{"n":3,"next":{"x.L":{"n":1,"next":null}}}`},
+		{kind: sr.TypeJSON, schema: `{"required":["a"]}`, text: `{ "a": 1 }`, wire: "7b2261223a317d", back: `{"a":1}`},
+		{kind: sr.TypeProtobuf, schema: order, text: `{"id":150}`, wire: "00089601", back: `{"id":150,"parts":[],"flags":[]}`},
+		{kind: sr.TypeProtobuf, schema: order, message: "Other.Inner", text: `{"s":"a"}`, wire: "0402000a0161"},
+		{kind: sr.TypeProtobuf, schema: order, text: `{"id":0,"parts":[],"extra":{"@type":"/shop.Other"},"flags":[]}`, wire: "001a0d0a0b2f73686f702e4f74686572"},
+	} {
+		c := codecOf(t, tt.kind, tt.schema)
+		data, err := c.Encode([]byte(tt.text), tt.message)
+		if want := hex.EncodeToString([]byte(header)) + tt.wire; err != nil || hex.EncodeToString(data) != want {
+			t.Errorf("%s: %x, %v, want %s", tt.text, data, err, want)
+			continue
+		}
+		if tt.back == "" {
+			tt.back = tt.text
+		}
+		if text, err := c.Decode(data, MaxBytes); err != nil || string(text) != tt.back {
+			t.Errorf("%s comes back as %s, %v", tt.text, text, err)
+		}
+		if _, err := c.Decode(data, len(tt.back)-1); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("%s with one byte less: %v", tt.text, err)
+		}
+		if text, err := c.Decode(data[:len(data)-1], MaxBytes); err == nil {
+			t.Errorf("%s without its last byte is %s", tt.text, text)
+		}
+	}
+}
+
+func TestWhatDoesNotFitIsRefused(t *testing.T) {
+	for _, tt := range []struct {
+		kind               sr.SchemaType
+		schema, text, want string
+	}{
+		{sr.TypeAvro, list, `{"next":{"n":2147483648}}`, "not a valid int (at /next/n)"},
+		{sr.TypeAvro, list, `{"m":1}`, `no field "m"`},
+		{sr.TypeAvro, `{"type":"fixed","name":"F","size":2}`, `"a"`, "not a valid F"},
+		{sr.TypeAvro, `"bytes"`, `"€"`, "not a valid bytes"},
+		{sr.TypeProtobuf, order, `{"name":1}`, "unknown field"},
+		{sr.TypeJSON, `{"properties":{"a":{"items":{"type":"integer"}}}}`, `{"a":[1,1.5]}`, `"type" (at /a/1)`},
+		{sr.TypeJSON, `{"unevaluatedProperties":false}`, `{}`, "cannot be checked"},
+		{sr.TypeJSON, `{"not":{"pattern":"(?=a)"}}`, `"b"`, "cannot be checked"},
+	} {
+		if _, err := codecOf(t, tt.kind, tt.schema).Encode([]byte(tt.text), ""); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: %v, want %s", tt.text, err, tt.want)
+		}
+	}
+}
+
+func TestWorkForOneRecordIsBounded(t *testing.T) {
+	many := string(binary.AppendVarint(nil, 200_000))
+	for name, tt := range map[string]struct {
+		kind         sr.SchemaType
+		schema, data string
+	}{
+		"values without bytes": {sr.TypeAvro, `{"type":"array","items":"null"}`, many + "\x00"},
+		"depth":                {sr.TypeAvro, list, strings.Repeat("\x00\x02", 300) + "\x00\x00"},
+		"escapes":              {sr.TypeAvro, `"string"`, many + strings.Repeat("\x01", 200_000)},
+		"empty messages":       {sr.TypeProtobuf, order, "\x00" + strings.Repeat("\x12\x00", 50_000)},
+		"packed values":        {sr.TypeProtobuf, order, "\x00\x22" + string(binary.AppendUvarint(nil, 200_000)) + strings.Repeat("\x01", 200_000)},
+	} {
+		if _, err := codecOf(t, tt.kind, tt.schema).Decode([]byte(header+tt.data), 1<<20); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	// Each level has the next one twice.
+	record, choice := `"null"`, `"20":false`
+	for i := 19; i >= 0; i-- {
+		next := fmt.Sprintf(`"R%d","default":{}`, i+1)
+		first := record + `,"default":{}`
+		if i == 19 {
+			first, next = `"null","default":null`, `"null","default":null`
+		}
+		record = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s},{"name":"b","type":%s}]}`, i, first, next)
+		choice += fmt.Sprintf(`,"%d":{"anyOf":[{"$ref":"#/$defs/%d"},{"$ref":"#/$defs/%[2]d"}]}`, i, i+1)
+	}
+	for _, c := range []*Codec{codecOf(t, sr.TypeAvro, record), codecOf(t, sr.TypeJSON, `{"$ref":"#/$defs/0","$defs":{`+choice+`}}`), codecOf(t, sr.TypeJSON, `{"$ref":"#"}`)} {
+		if _, err := c.Encode([]byte(`{}`), ""); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("%s: %v", c.Type, err)
+		}
+	}
+}
+
+// Data may be refused. If it is not, its JSON stands for data with the same JSON.
+func FuzzDecode(f *testing.F) {
+	codecs := []*Codec{codecOf(f, sr.TypeAvro, list), codecOf(f, sr.TypeProtobuf, order)}
+	f.Add([]byte("\x06\x02\x02\x00"))
+	f.Add([]byte("\x00\x08\x96\x01\x12\x00"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, c := range codecs {
+			text, err := c.Decode(append([]byte(header), data...), MaxBytes)
+			if err != nil || c.Type == sr.TypeProtobuf && data[0] != 0 {
+				continue
+			}
+			written, err := c.Encode(text, "")
+			if errors.Is(err, ErrTooLarge) {
+				continue
+			}
+			if again, _ := c.Decode(written, MaxBytes); !bytes.Equal(again, text) {
+				t.Fatalf("%s comes back as %s, %v", text, again, err)
+			}
+		}
+	})
+}
