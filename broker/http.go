@@ -45,7 +45,7 @@ func httpFiles(c *config.Broker) int {
 
 // listenHTTP opens the HTTP listeners that are configured.
 func (b *Broker) listenHTTP(ctx context.Context) error {
-	passwords := passwordsOf(b.listeners)
+	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
 		pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
 			Connect: represented{b.handlers, b.peers}.connect, Figures: func() console.Figures {
@@ -127,18 +127,19 @@ func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *sec
 	if err != nil {
 		return nil, err
 	}
-	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
-	if passwords == nil && !o.Anonymous && l.Protocol != config.SSL {
-		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM")
+	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: loginsOf(b.listeners, (*security.Listener).Bearer),
+		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
+	if passwords == nil && (o.Tokens == nil || site != nil) && !o.Anonymous && l.Protocol != config.SSL {
+		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM, or for programs OAUTHBEARER")
 	}
 	return httpapi.Listen(ctx, o)
 }
 
-// passwordsOf returns the passwords of the Kafka listener whose users can log in by HTTP: the first listener with
-// passwords. The inter-broker listener counts only if no other listener has passwords.
-func passwordsOf(listeners []*listener) (found *security.Passwords) {
+// loginsOf returns the checker of passwords or of tokens for clients that log in by HTTP: that of the first Kafka listener
+// that has one. The inter-broker listener counts only if no other listener has one.
+func loginsOf[T any](listeners []*listener, of func(*security.Listener) *T) (found *T) {
 	for _, l := range listeners {
-		if p := l.security.Passwords(); p != nil && (found == nil || !l.cfg.InterBroker) {
+		if p := of(l.security); p != nil && (found == nil || !l.cfg.InterBroker) {
 			found = p
 			if !l.cfg.InterBroker {
 				return found

@@ -55,7 +55,7 @@ var errUnrecorded = &refusal{http.StatusServiceUnavailable, "the login cannot be
 // authenticate returns the principal that sends a request. If it reports false, it has already refused the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) (auth.Principal, bool) {
 	if header := r.Header.Get("Authorization"); header != "" {
-		return s.byPassword(w, r, c, header)
+		return s.byHeader(w, r, c, header)
 	}
 	who, known, failure := s.withoutPassword(r, c)
 	switch {
@@ -63,7 +63,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connect
 		failure.write(w)
 		return who, false
 	case !known:
-		s.challenge(w, "log in with the name and password of a user")
+		s.challenge(w, "log in with "+s.credentials())
 		return who, false
 	}
 	return who, true
@@ -94,34 +94,62 @@ var errOtherHost = &refusal{http.StatusMisdirectedRequest, "the Host header name
 
 func (s *Server) challenge(w http.ResponseWriter, message string) {
 	if s.opts.Passwords != nil {
-		w.Header().Set("WWW-Authenticate", `Basic realm="barnabas", charset="UTF-8"`)
+		w.Header().Add("WWW-Authenticate", `Basic realm="barnabas", charset="UTF-8"`)
+	}
+	if s.opts.Tokens != nil {
+		w.Header().Add("WWW-Authenticate", `Bearer realm="barnabas"`)
 	}
 	Refuse(w, http.StatusUnauthorized, message)
 }
 
-func (s *Server) byPassword(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
+// credentials says what clients can log in with.
+func (s *Server) credentials() string {
+	const password, token = "the name and password of a user", "a bearer token"
+	switch {
+	case s.opts.Passwords != nil && s.opts.Tokens != nil:
+		return password + " or with " + token
+	case s.opts.Passwords != nil:
+		return password
+	case s.opts.Tokens != nil:
+		return token
+	}
+	return "a certificate"
+}
+
+// byHeader authenticates a request by its Authorization header.
+func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
 	given := s.digest(header)
 	if c.login.credentials == given && time.Now().Before(c.login.until) {
 		return c.login.principal, true
 	}
-	user, password, ok := r.BasicAuth()
-	if !ok || s.opts.Passwords == nil {
-		s.challenge(w, "this server takes names and passwords by HTTP Basic authentication, and nothing else in the Authorization header")
-		return auth.Principal{}, false
-	}
 	c.login = login{}
-	who, failure := s.checkPassword(r, c, "Basic", user, password)
-	if failure != nil {
-		if failure.status == http.StatusUnauthorized {
-			w.Header().Set("Connection", "close")
-			s.challenge(w, failure.message)
-		} else {
-			failure.write(w)
+	next := login{credentials: given, until: time.Now().Add(loginLifetime)}
+	var failure *refusal
+	scheme, token, _ := strings.Cut(header, " ")
+	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
+		next.principal, failure = s.checkPassword(r, c, "Basic", user, password)
+	} else if strings.EqualFold(scheme, "Bearer") && s.opts.Tokens != nil {
+		var who *auth.Identity
+		if who, failure = s.checkToken(r, c, "Bearer", token); failure == nil {
+			if next.principal = who.Principal; who.ExpiresAt.Before(next.until) {
+				next.until = who.ExpiresAt
+			}
 		}
+	} else {
+		s.challenge(w, "this server does not take this kind of Authorization header: log in with "+s.credentials())
 		return auth.Principal{}, false
 	}
-	c.login = login{credentials: given, principal: who, until: time.Now().Add(loginLifetime)}
-	return who, true
+	switch {
+	case failure == nil:
+		c.login = next
+		return next.principal, true
+	case failure.status == http.StatusUnauthorized:
+		w.Header().Set("Connection", "close")
+		s.challenge(w, failure.message)
+	default:
+		failure.write(w)
+	}
+	return auth.Principal{}, false
 }
 
 // checkPassword checks a name and a password, and records the login.
@@ -131,15 +159,31 @@ func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, 
 		if temporary {
 			return auth.Principal{}, &refusal{http.StatusServiceUnavailable, "the password cannot be checked now", true}
 		}
-		s.failed(c, mechanism, err)
-		select { // as for other clients: guessing takes time
-		case <-time.After(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay):
-		case <-r.Context().Done():
-		}
+		s.failedSlowly(r, c, mechanism, err)
 		return auth.Principal{}, &refusal{http.StatusUnauthorized, "the name or the password is wrong", false}
 	}
 	c.login.known = false // this login has an event of its own
 	return who.Principal, s.record(c, mechanism, who.Principal)
+}
+
+// checkToken checks an access token, and records the login. It needs Options.Tokens.
+func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (*auth.Identity, *refusal) {
+	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
+	if err != nil {
+		s.failedSlowly(r, c, mechanism, err)
+		return nil, &refusal{http.StatusUnauthorized, "the token is not valid", false}
+	}
+	c.login.known = false // this login has an event of its own
+	return who, s.record(c, mechanism, who.Principal)
+}
+
+// failedSlowly records a failed login and waits, as for other clients: guessing takes time.
+func (s *Server) failedSlowly(r *http.Request, c *connection, mechanism string, reason error) {
+	s.failed(c, mechanism, reason)
+	select {
+	case <-time.After(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay):
+	case <-r.Context().Done():
+	}
 }
 
 // record writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each

@@ -38,12 +38,13 @@ const (
 // MaxFiles is the largest number of file descriptors that the connections of one listener take.
 const MaxFiles = 2 * maxConnections
 
-// Options of a Server. All but Passwords and Site are required.
+// Options of a Server. All but Passwords, Tokens and Site are required.
 type Options struct {
 	Context   *request.Context
 	Listener  config.Listener     // HTTP or HTTPS
 	Security  *security.Listener  // for the listener's certificates and the principals of clients that have not logged in
 	Passwords *security.Passwords // nil if no client can log in with a password
+	Tokens    *security.Bearer    // nil if no client can log in with an access token
 	Anonymous bool                // clients need not log in
 	Handler   http.Handler        // of requests whose caller is known; see CallerOf
 	Site      *Site               // for people with browsers; nil for programs

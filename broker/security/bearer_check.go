@@ -1,0 +1,44 @@
+package security
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// Bearer checks access tokens for clients that do not speak SASL, such as HTTP clients. It accepts the tokens that a SASL
+// listener's mechanism OAUTHBEARER accepts. Any number of goroutines may use it.
+type Bearer struct{ mechanism auth.Mechanism }
+
+// Bearer returns the checker for the listener's access tokens; nil if the listener does not have OAUTHBEARER. It follows
+// changes of the settings and of the issuer's keys.
+func (l *Listener) Bearer() *Bearer {
+	if l.gate == nil {
+		return nil
+	}
+	for _, m := range l.gate.Mechanisms {
+		if m.Name() == auth.MechanismOAuthBearer {
+			return &Bearer{m}
+		}
+	}
+	return nil
+}
+
+// Check returns the user of a token, and when the token expires. It does not block. The error is for the log.
+func (b *Bearer) Check(peer auth.Peer, token string) (*auth.Identity, error) {
+	message := []byte("n,,\x01auth=Bearer " + token + "\x01\x01")
+	if len(message) > b.mechanism.MaxTokenBytes() || strings.Contains(token, "\x01") {
+		return nil, errors.New("the token is too long or malformed")
+	}
+	step, err := b.mechanism.Start(peer).Step(message)
+	switch {
+	case err != nil:
+		return nil, err
+	case step.Refused != nil:
+		return nil, step.Refused
+	case step.Done == nil:
+		return nil, errNoIdentity
+	}
+	return step.Done, nil
+}
