@@ -148,7 +148,10 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.fetches = fetch.New(b.Context, fetch.Options{SessionSlots: network.MaxIncrementalFetchSessions, SessionMemory: b.Sockets.Memory.Limit(), Sending: node.SendingThrottle(b.Context)})
 	b.produces = produce.New(b.Context, produce.Options{Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
 		b.transactions.Verify(w, partitions, done)
-	}, MayBeReplaced: func() bool { return b.directed != nil && b.directed.MayBeReplaced() }})
+	}, MayBeReplaced: func() bool { return b.directed != nil && b.directed.MayBeReplaced() },
+		RemoveKnownSchemas: func(ctx context.Context, subject string, ids map[int32]bool) error {
+			return b.http.schemas.RemoveKnown(ctx, subject, ids)
+		}})
 	if b.telemetry, err = telemetry.New(opts.Config.Broker().Telemetry, b.Logger); err != nil {
 		return nil, err
 	}

@@ -26,8 +26,8 @@ const closeHTTPTimeout = 5 * time.Second
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
 	servers []*httpapi.Server
-	schemas *registry.Store // nil if there is no schema registry
-	records *rest.Handler   // likewise
+	schemas *registry.Store // also without a listener, for topics that check schemas; it reads nothing until it is asked
+	records *rest.Handler   // nil without barnabas.http.listeners
 
 	recording sync.WaitGroup // of the console's history; ends with the broker
 }
@@ -45,6 +45,8 @@ func httpFiles(c *config.Broker) int {
 
 // listenHTTP opens the HTTP listeners that are configured.
 func (b *Broker) listenHTTP(ctx context.Context) error {
+	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
+	schemas := registry.NewHandler(b.http.schemas, b.Logger)
 	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
 		pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
@@ -69,9 +71,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	if len(configured) == 0 {
 		return nil
 	}
-	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
-	schemas := registry.NewHandler(b.http.schemas, b.Logger)
-	b.http.records = rest.NewHandler(rest.Options{Dial: represented{b.handlers, b.peers}.dial, Address: b.hostOf, Logger: b.Logger})
+	b.http.records = rest.NewHandler(rest.Options{Dial: represented{b.handlers, b.peers}.dial, Address: b.hostOf, Registry: schemas.Client, Logger: b.Logger})
 	apis := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if rest.Serves(r.URL.Path) {
 			b.http.records.ServeHTTP(w, r)
@@ -168,8 +168,10 @@ func (l *httpListeners) close() {
 	for _, s := range l.servers {
 		s.Close(ctx)
 	}
-	if l.schemas != nil {
+	if l.records != nil {
 		l.records.Close()
+	}
+	if l.schemas != nil {
 		l.schemas.Close(ctx)
 	}
 }

@@ -57,7 +57,7 @@ var tierWords = [...]string{"yes", "not yet", "no effect", "refused", "removed"}
 func writeTables(b *strings.Builder, scope Scope) {
 	bySection := make(map[string][]*Key)
 	for _, k := range Keys(scope) {
-		if !k.Internal {
+		if !k.Internal || scope == ScopeTopic && k.Release == ReleaseOwned { // these are hidden from clients only
 			bySection[k.Section] = append(bySection[k.Section], k)
 		}
 	}

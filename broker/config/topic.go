@@ -104,6 +104,12 @@ func (c *Config) TopicDownConversion(overrides map[string]string) bool {
 	return topicView{c, overrides}.boolean("message.downconversion.enable")
 }
 
+// TopicSchemaValidation is confluent.key.schema.validation and confluent.value.schema.validation of a topic.
+func (c *Config) TopicSchemaValidation(overrides map[string]string) (keys, values bool) {
+	t := topicView{c, overrides}
+	return t.boolean("confluent.key.schema.validation"), t.boolean("confluent.value.schema.validation")
+}
+
 // durabilities are the values of barnabas.durable.
 var durabilities = map[string]log.Durability{"off": log.DurableOff, "auto": log.DurableAuto, "on": log.DurableOn}
 

@@ -37,6 +37,8 @@ type produce struct {
 	mu       sync.Mutex // guards resp and ended while acknowledgements come
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
+
+	schemaDeadline time.Time // see schemaWait; zero until the registry is asked
 }
 
 // produceWait is one partition that has been written and not yet replicated or synced.
@@ -78,6 +80,7 @@ func (p *produce) release() {
 	clear(p.waits)
 	p.waits = p.waits[:0]
 	p.h, p.c, p.r, p.failed, p.ended = nil, nil, nil, false, false
+	p.schemaDeadline = time.Time{}
 	produces.Put(p)
 }
 
@@ -237,6 +240,12 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 			return err
 		}
 		return protocol.ErrInvalidTopicException
+	}
+	if checks := p.c.target.checks; checks != (schemaChecks{}) {
+		if err := p.checkSchemaIDs(checks, topic.Name, asked.Records); err != nil {
+			p.h.Metrics.CountProduces(partition, 1)
+			return p.appended(partition, nil, err, out)
+		}
 	}
 	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version}
 	if isTransactional(asked.Records) {

@@ -1,6 +1,8 @@
 package produce
 
 import (
+	"context"
+
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/txn"
@@ -15,6 +17,8 @@ type Options struct {
 	// MayBeReplaced reports whether another broker may have become the leader of this broker's partitions without its
 	// knowledge, as in clusters on ZooKeeper. Then acks=1 waits for the in-sync replicas too.
 	MayBeReplaced func() bool
+	// RemoveKnownSchemas removes from a set the ids that a subject of the schema registry has. It may wait until ctx ends.
+	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[int32]bool) error
 }
 
 // Handlers serves Produce.
@@ -22,11 +26,13 @@ type Handlers struct {
 	*request.Context
 	verify        func(txn.Write, []protocol.TopicPartition, func(protocol.ErrorCode, []protocol.TopicPartition))
 	mayBeReplaced func() bool
+
+	removeKnownSchemas func(context.Context, string, map[int32]bool) error
 }
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, verify: opts.Verify, mayBeReplaced: opts.MayBeReplaced}
+	return &Handlers{Context: c, verify: opts.Verify, mayBeReplaced: opts.MayBeReplaced, removeKnownSchemas: opts.RemoveKnownSchemas}
 }
 
 // Connection is the state that Produce keeps for one connection. Only the goroutine that reads the connection uses it.

@@ -37,6 +37,7 @@ var runs = sync.Pool{New: func() any { return new(run) }}
 type target struct {
 	version   int64 // of the image from which topic comes
 	topic     *metadata.Topic
+	checks    schemaChecks // of topic
 	index     int32
 	partition *replication.Partition
 }
@@ -60,15 +61,20 @@ func (t *target) topicOf(image *metadata.Image, version int16, asked *protocol.P
 	return image.TopicBytes(asked.Name)
 }
 
-// partitionOf returns a partition of a topic, or nil if this broker does not host it.
+// partitionOf returns a partition of a topic, or nil if this broker does not host it. Unless it returns nil, t.checks
+// are those of the topic afterwards.
 func (t *target) partitionOf(h *Handlers, image *metadata.Image, topic *metadata.Topic, index int32) *replication.Partition {
 	if t.isOf(image) && t.topic == topic && t.index == index {
 		return t.partition
 	}
 	partition := h.Replicas.Get(topic.Name, index)
-	if partition != nil {
-		*t = target{image.Version(), topic, index, partition}
+	if partition == nil {
+		return nil
 	}
+	if !t.isOf(image) || t.topic != topic {
+		*t = target{version: image.Version(), topic: topic, checks: h.schemaChecksOf(image, topic.Name)}
+	}
+	t.index, t.partition = index, partition
 	return partition
 }
 
@@ -102,7 +108,7 @@ func (c *Connection) joinRun(p *produce) bool {
 		return false
 	}
 	partition := c.target.partitionOf(h, image, topic, asked.Partitions[0].Index)
-	if partition == nil || r.Version >= 13 && !partition.IsOf(topic.ID) {
+	if partition == nil || r.Version >= 13 && !partition.IsOf(topic.ID) || c.target.checks != (schemaChecks{}) {
 		return false
 	}
 	if run := c.run; run != nil && (run.partition != partition || run.acks != p.req.Acks || len(run.produces) == maxRun) {

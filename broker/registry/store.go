@@ -61,7 +61,8 @@ type Store struct {
 	writing chan struct{} // for change and Log.Append
 	turn    chan struct{} // for the fields below and the other methods of log
 
-	begun atomic.Int64 // number of attempts to read the topic to its end that have begun
+	begun   atomic.Int64              // number of attempts to read the topic to its end that have begun
+	glanced atomic.Pointer[time.Time] // see trustedFor
 
 	ended    int64 // number of the last attempt that has ended; those that the caller's time has ended do not count
 	outcome  error // of that attempt

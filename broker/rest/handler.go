@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -33,7 +34,9 @@ type Options struct {
 	Dial func(ctx context.Context, who *request.Caller, address string) (net.Conn, error)
 	// Address returns the host under which clients reach an HTTP listener of this broker, "" if it is not known. Consumers have to come back to it.
 	Address func(listener string) string
-	Logger  *slog.Logger
+	// Registry returns a client of the schema registry with the rights of a caller.
+	Registry func(who *request.Caller) (*sr.Client, error)
+	Logger   *slog.Logger
 }
 
 // Self is the address of this broker for Options.Dial.

@@ -35,20 +35,20 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	case check.TLS != nil:
 		x.certificate(l, check.TLS)
 	}
-	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !x.hasPasswords() {
+	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !x.hasLogins(key != "barnabas.console.listener") {
 		x.add("listener", Problem, "Enable PLAIN or SCRAM on a listener, or use HTTPS with client certificates.", "%s: no listener has users with passwords, so nobody can log in", key)
 		return
 	}
 	x.add("listener", OK, "", "%s: %s", key, address(l))
 }
 
-// hasPasswords reports whether a listener has a mechanism with passwords.
-func (x *examination) hasPasswords() bool {
+// hasLogins reports whether a listener has a mechanism with passwords, or with access tokens if those count.
+func (x *examination) hasLogins(tokens bool) bool {
 	return slices.ContainsFunc(x.c.Broker().Listeners, func(l config.Listener) bool {
 		mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
 		return !l.Controller && l.Protocol.SASL() && slices.ContainsFunc(strings.Split(mechanisms, ","), func(m string) bool {
 			m = strings.TrimSpace(m)
-			return m == "PLAIN" || m == "SCRAM-SHA-256" || m == "SCRAM-SHA-512"
+			return m == "PLAIN" || m == "SCRAM-SHA-256" || m == "SCRAM-SHA-512" || tokens && m == "OAUTHBEARER"
 		})
 	})
 }
