@@ -156,7 +156,7 @@ func appendTopicInfos(dst []byte, list []kmsg.TopicInfo) []byte {
 }
 
 func readTopology(r *protocol.Reader) *streamsTopology {
-	t := &streamsTopology{epoch: r.Int32()}
+	t := kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: r.Int32()}
 	for range r.ArrayLength(true, 9) {
 		var s kmsg.StreamsGroupHeartbeatRequestTopologySubtopology
 		s.SubtopologyID = string(r.String(true))
@@ -181,9 +181,9 @@ func readTopology(r *protocol.Reader) *streamsTopology {
 		if r.Err() != nil {
 			break
 		}
-		t.subtopologies = append(t.subtopologies, s)
+		t.Subtopologies = append(t.Subtopologies, s)
 	}
-	return t
+	return newStreamsTopology(&t)
 }
 
 func readStrings(r *protocol.Reader) []string {

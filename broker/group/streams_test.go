@@ -687,3 +687,21 @@ func TestEachRevocationOfTasksHasItsTimeout(t *testing.T) {
 	}
 	pass(40_000)
 }
+
+// A member may commit in an earlier epoch also after another broker has taken its group over.
+func TestStreamsCommitsInAnEarlierEpochAfterALoad(t *testing.T) {
+	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
+	a, b := newInstance("a", "one"), newInstance("b", "two")
+	s.settleStreams(a)
+	s.reloadStreams()
+	before := a.epoch
+	s.settleStreams(a, b)
+	for partition := range int32(2) {
+		_, kept := a.tasks.active[taskID{"0", partition}]
+		code := s.core.groups["g"].streams.mayCommit(&commitEvent{memberID: a.id, generation: before, version: 5, transactional: true,
+			offsets: []partitionOffset{{partition: partitionKey{"words", partition}}}})
+		if (code == protocol.None) != kept {
+			t.Errorf("partition %d, which the member has kept (%v): %v", partition, kept, code)
+		}
+	}
+}
