@@ -24,6 +24,10 @@ type shareGroup struct {
 	initialized partitionSet
 	topicNames  map[protocol.UUID]string // of initialized
 
+	// failedResets are partitions that were to begin at ResetOffset, and could not be initialized in the last attempt. They
+	// are not stored: the next coordinator takes them for added ones, which delivers more records and never fewer.
+	failedResets partitionSet
+
 	// removing are topics by name whose states are being removed, or may be left from a removal that did not succeed. Their
 	// partitions are not initialized.
 	removing map[protocol.UUID]string
@@ -137,13 +141,25 @@ func (sg *shareGroup) lookUpTopics(topics Topics) (changed bool) {
 }
 
 // uninitialized lists the partitions that members are subscribed to and that have no state yet.
+//
+// If the group has states of a topic, its other partitions were added since, and begin at offset 0 (KIP-932). At the log end
+// the group would miss the records that were written before a heartbeat found the partition.
 func (sg *shareGroup) uninitialized() (missing []SharedPartition) {
+	begun := map[protocol.UUID]bool{}
+	for p := range sg.initialized {
+		begun[p.topic] = true
+	}
 	for _, name := range sortedKeys(sg.topics) {
 		t := sg.topics[name]
 		for n := range t.partitions {
-			if _, ok := sg.initialized[topicPartition{t.id, n}]; !ok {
-				missing = append(missing, SharedPartition{Topic: name, TopicID: t.id, Partition: n, StartOffset: ResetOffset})
+			p := SharedPartition{Topic: name, TopicID: t.id, Partition: n}
+			if _, ok := sg.initialized[p.key()]; ok {
+				continue
 			}
+			if _, failed := sg.failedResets[p.key()]; failed || !begun[t.id] {
+				p.StartOffset = ResetOffset
+			}
+			missing = append(missing, p)
 		}
 	}
 	return missing

@@ -104,11 +104,14 @@ func (c *core) heartbeatShares(e shareHeartbeat) {
 // sharesInitialized handles the outcome of an initialization: it assigns the partitions that have a state now, and
 // answers the heartbeats that waited for them.
 func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
-	sg.incomplete = false
+	sg.incomplete, sg.failedResets = false, partitionSet{}
 	for i := range w.partitions {
 		p := &w.partitions[i]
 		if errs[i] != nil || c.deleted.has(p.TopicID) {
 			sg.incomplete = true
+			if p.StartOffset == ResetOffset {
+				sg.failedResets[p.key()] = struct{}{}
+			}
 			continue
 		}
 		sg.noteInitialized(p)

@@ -357,3 +357,32 @@ func TestShareGroupWithAnOfflinePartitionIsStable(t *testing.T) {
 		t.Errorf("the members have %v and %v of three partitions", members[0].owned, members[1].owned)
 	}
 }
+
+// Producers write to a new partition before the next heartbeat finds it, so the group begins there at offset 0. The setting
+// share.auto.offset.reset is for the partitions that a topic has when the group subscribes, also if one of them is offline then.
+func TestShareGroupReadsAddedPartitionsFromTheirStart(t *testing.T) {
+	s := newSharers(t, map[string]int32{"jobs": 2})
+	a := &client{id: "a", names: []string{"jobs"}}
+	check := func(what string, fails bool, want map[int32]int64) {
+		t.Helper()
+		s.send(a)
+		got := map[int32]int64{}
+		for _, p := range s.work[0].partitions {
+			got[p.Partition] = p.StartOffset
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("%s: partitions begin at %v, want %v", what, got, want)
+		}
+		s.workFails = fails // for the first partition
+		s.finishWork()
+	}
+	grow := func(count int32) { s.topics = fixedTopics{s.topics.version + 1, map[string]int32{"jobs": count}} }
+	check("the subscription", true, map[int32]int64{0: ResetOffset, 1: ResetOffset})
+	check("partition 0 is offline", true, map[int32]int64{0: ResetOffset})
+	grow(3)
+	check("a partition is added", false, map[int32]int64{0: ResetOffset, 2: 0})
+	s.reload()
+	grow(5)
+	check("after a load", true, map[int32]int64{3: 0, 4: 0})
+	check("after a failure", false, map[int32]int64{3: 0})
+}
