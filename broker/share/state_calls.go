@@ -170,60 +170,93 @@ func shareStateRequest(calls []shareStateCall) kmsg.Request {
 	return req
 }
 
-// answerShareStates gives each call its part of the response, which has the order of the request.
+// answerShareStates gives each call its part of the response. Apache Kafka answers in another order than that of the request,
+// and only once for a partition that several calls name. It is then unknown which of them the answer is for, so they are
+// sent again.
 func answerShareStates(calls []shareStateCall, response kmsg.Response, err error) {
-	for i := range calls {
-		if err != nil {
+	if err != nil {
+		for i := range calls {
 			calls[i].done(shareStateAnswer{}, protocol.ErrNetworkException)
-			continue
 		}
-		answer, code, message := shareStateOutcome(response, i)
-		switch {
-		case code == 0:
-			calls[i].done(answer, nil)
-		case message != nil:
-			calls[i].done(answer, protocol.Errorf(protocol.ErrorCode(code), "%s", *message))
+		return
+	}
+	outcomes, waiting := shareStateOutcomes(calls[0].key.Group, response), map[sharestate.Key]int{}
+	for i := range calls {
+		waiting[calls[i].key]++
+	}
+	for _, call := range calls {
+		switch list := outcomes[call.key]; {
+		case len(list) == 0:
+			call.done(shareStateAnswer{}, protocol.ErrUnknownServerError)
+		case call.api == protocol.KeyReadShareGroupStateSummary: // all calls ask the same
+			call.done(list[0].answer, list[0].err)
+		case len(list) != waiting[call.key]:
+			call.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
 		default:
-			calls[i].done(answer, protocol.ErrorCode(code))
+			outcomes[call.key] = list[1:]
+			waiting[call.key]--
+			call.done(list[0].answer, list[0].err)
 		}
 	}
 }
 
-// shareStateOutcome is the i-th topic of a response, which has one partition.
-func shareStateOutcome(response kmsg.Response, i int) (answer shareStateAnswer, code int16, message *string) {
-	code = int16(protocol.ErrUnknownServerError) // where the answer is not as it should be
+// shareStateOutcome is what a response has for one partition.
+type shareStateOutcome struct {
+	answer shareStateAnswer
+	err    error
+}
+
+// shareStateOutcomes returns the outcomes in a response by their keys, those of one key in their order.
+func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key][]shareStateOutcome {
+	outcomes := map[sharestate.Key][]shareStateOutcome{}
+	add := func(topic protocol.UUID, partition int32, code int16, message *string, answer shareStateAnswer) {
+		o := shareStateOutcome{answer: answer}
+		switch {
+		case code == 0:
+		case message != nil:
+			o.err = protocol.Errorf(protocol.ErrorCode(code), "%s", *message)
+		default:
+			o.err = protocol.ErrorCode(code)
+		}
+		key := sharestate.Key{Group: group, Topic: topic, Partition: partition}
+		outcomes[key] = append(outcomes[key], o)
+	}
 	switch resp := response.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
-		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
-			p := &resp.Topics[i].Partitions[0]
-			return answer, p.ErrorCode, p.ErrorMessage
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+			}
 		}
 	case *kmsg.WriteShareGroupStateResponse:
-		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
-			p := &resp.Topics[i].Partitions[0]
-			return answer, p.ErrorCode, p.ErrorMessage
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+			}
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
-		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
-			p := &resp.Topics[i].Partitions[0]
-			return answer, p.ErrorCode, p.ErrorMessage
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+			}
 		}
 	case *kmsg.ReadShareGroupStateResponse:
-		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
-			p := &resp.Topics[i].Partitions[0]
-			answer.state = locks.State{Epoch: p.StateEpoch, StartOffset: p.StartOffset}
-			for _, b := range p.StateBatches {
-				answer.state.Batches = append(answer.state.Batches, locks.Batch{First: b.FirstOffset, Last: b.LastOffset, State: locks.DeliveryState(b.DeliveryState), Deliveries: b.DeliveryCount})
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				state := locks.State{Epoch: p.StateEpoch, StartOffset: p.StartOffset}
+				for _, b := range p.StateBatches {
+					state.Batches = append(state.Batches, locks.Batch{First: b.FirstOffset, Last: b.LastOffset, State: locks.DeliveryState(b.DeliveryState), Deliveries: b.DeliveryCount})
+				}
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{state: state})
 			}
-			return answer, p.ErrorCode, p.ErrorMessage
 		}
 	case *kmsg.ReadShareGroupStateSummaryResponse:
-		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
-			p := &resp.Topics[i].Partitions[0]
-			answer.summary = sharestate.Summary{StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, Finished: p.DeliveryCompleteCount}
-			answer.found = p.StartOffset >= 0 || p.StateEpoch > 0
-			return answer, p.ErrorCode, p.ErrorMessage
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				summary := sharestate.Summary{StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, Finished: p.DeliveryCompleteCount}
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{summary: summary, found: p.StartOffset >= 0 || p.StateEpoch > 0})
+			}
 		}
 	}
-	return answer, code, nil
+	return outcomes
 }

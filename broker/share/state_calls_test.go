@@ -1,0 +1,51 @@
+package share
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Apache Kafka's share coordinator answers in any order, with the partitions of a topic together, and once for a partition
+// that the request names several times.
+func TestShareStatesAreFoundByTheirPartition(t *testing.T) {
+	a, b := protocol.UUID{1}, protocol.UUID{2}
+	type state = kmsg.ReadShareGroupStateResponseTopicPartition
+	response := &kmsg.ReadShareGroupStateResponse{Topics: []kmsg.ReadShareGroupStateResponseTopic{
+		{TopicID: b, Partitions: []state{{Partition: 0, StartOffset: 20}}},
+		{TopicID: a, Partitions: []state{{Partition: 1, StartOffset: 11}, {Partition: 0, StartOffset: 10}, {Partition: 2, StartOffset: 12}}},
+		{TopicID: b, Partitions: []state{{Partition: 1, ErrorCode: int16(protocol.ErrFencedLeaderEpoch)}}},
+		{TopicID: b, Partitions: []state{{Partition: 1, StartOffset: 21}}},
+	}}
+	var calls []shareStateCall
+	answered := 0
+	for _, tt := range []struct {
+		topic     protocol.UUID
+		partition int32
+		start     int64
+		err       error
+	}{
+		{a, 0, 10, nil},
+		{b, 0, 20, nil},
+		{a, 1, 11, nil},
+		{b, 1, 0, protocol.ErrFencedLeaderEpoch}, // named twice and answered twice, as this program does
+		{b, 1, 21, nil},
+		{a, 2, 0, protocol.ErrCoordinatorNotAvailable}, // named twice and answered once: both are sent again
+		{a, 2, 0, protocol.ErrCoordinatorNotAvailable},
+		{a, 3, 0, protocol.ErrUnknownServerError}, // not answered
+	} {
+		calls = append(calls, shareStateCall{api: protocol.KeyReadShareGroupState, key: sharestate.Key{Group: "g", Topic: tt.topic, Partition: tt.partition},
+			done: func(got shareStateAnswer, err error) {
+				if answered++; got.state.StartOffset != tt.start || !errors.Is(err, tt.err) {
+					t.Errorf("topic %d, partition %d: start offset %d, %v; want %d, %v", tt.topic[0], tt.partition, got.state.StartOffset, err, tt.start, tt.err)
+				}
+			}})
+	}
+	if answerShareStates(calls, response, nil); answered != len(calls) {
+		t.Errorf("%d of %d calls are answered", answered, len(calls))
+	}
+}
