@@ -53,6 +53,7 @@ func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]stri
 		if !kind.IsApache() {
 			settings["barnabas.admin.listener"] = ""
 		}
+		maps.Copy(settings, shareSettings)
 		maps.Copy(settings, config)
 		maps.Copy(settings, common)
 		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Port: port, Config: settings,
@@ -128,6 +129,9 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.WaitForISR("orders", 2, 1, 2)
 	c.Produce("orders", 2, "at first")
 	c.commitAndTransact("at first")
+	if peers.Kind(*apache).IsApache4() {
+		c.shareStates()
+	}
 	c.administrate()
 
 	if err := c.Brokers[2].Stop(time.Minute); err != nil {
