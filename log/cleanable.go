@@ -25,7 +25,7 @@ func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 	for {
 		seen := l.seen()
 		segments := *seen.segments
-		txns, err := collectAborted(segments[max(0, segments.floor(from)):], from, to)
+		txns, err := l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
 		if err == nil || !l.changedSince(seen, err) {
 			return txns, err
 		}

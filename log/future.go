@@ -15,6 +15,10 @@ import (
 // id). The new log is empty and begins at the start offset of the current one; the caller fills it with
 // [Log.AppendAsFollower]. If the partition has a future log already, also one from before a restart, that log is
 // continued if it is a copy of the current one in the same directory.
+//
+// A partition is not compacted while it has a future log. Otherwise the future log could keep records that compaction
+// has removed from the current one, while the cleaner's checkpoint says that they are gone: their tombstones would
+// expire, and deleted keys would come back.
 func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, error) {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -52,6 +56,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 			return nil, err
 		}
 	}
+	m.pauseCleaning(tp) // until deleteFuture or SwapFuture
 	d.logCount.Add(1)
 	m.mu.Lock()
 	m.futures[tp] = future
@@ -134,7 +139,6 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	if current.TopicID() != future.TopicID() {
 		return nil, fmt.Errorf("swap the logs of %v: the future one is of topic id %v, the current one of %v", tp, future.TopicID(), current.TopicID())
 	}
-	defer m.pauseCleaning(tp)()
 	from, to := current.location.Load().dir, future.location.Load().dir
 	current.succeedBy(future)
 	swapped := false
@@ -156,6 +160,9 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 			return nil, future.fail("sync", err)
 		}
 	}
+	if err := future.takeLeaderEpoch(current); err != nil {
+		return nil, err
+	}
 	// If the process is killed between the two renames, the next start finds both logs and keeps one, see
 	// duplicateLogs. With the renames in the other order it could find none.
 	if err := future.takeOwnName(); err != nil {
@@ -175,6 +182,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	delete(m.futures, tp)
 	m.mu.Unlock()
 	swapped = true
+	defer m.resumeCleaning(tp)
 	taken(future)
 	if m.cleaner != nil {
 		if err := m.cleaner.MoveCheckpoint(tp, from.path, to.path); err != nil {

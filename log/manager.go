@@ -256,6 +256,9 @@ func (m *Manager) makeCleaner() error {
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
 	c, err := NewCleaner(o)
 	m.cleaner = c
+	for tp := range m.futures {
+		m.pauseCleaning(tp) // see CreateFuture
+	}
 	return err
 }
 
@@ -270,6 +273,13 @@ func (m *Manager) pauseCleaning(tp protocol.TopicPartition) (resume func()) {
 	}
 	m.cleaner.Pause(tp)
 	return func() { m.cleaner.Resume(tp) }
+}
+
+// resumeCleaning ends the pause of a partition whose future log has been swapped or deleted.
+func (m *Manager) resumeCleaning(tp protocol.TopicPartition) {
+	if m.cleaner != nil {
+		m.cleaner.Resume(tp)
+	}
 }
 
 // live returns the directories that are not offline.

@@ -184,6 +184,9 @@ func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
 
 // deleteFuture is DeleteFuture with the partition's lock of creating held.
 func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
+	if m.Future(tp) != nil {
+		defer m.resumeCleaning(tp)
+	}
 	return m.takeOut(m.futures, tp, deleteSuffix)
 }
 

@@ -234,7 +234,7 @@ func limitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot in
 // abortedBetween collects the aborted transactions that overlap the offsets from first up
 // to, not including, end; place is where the segment of first is in segments.
 func (l *Log) abortedBetween(segments segmentList, place int, first, end int64) ([]AbortedTransaction, error) {
-	txns, err := collectAborted(segments[place:], first, end)
+	txns, err := l.collectAborted(segments[place:], first, end)
 	if err != nil || len(txns) == 0 {
 		return nil, err
 	}
@@ -245,7 +245,7 @@ func (l *Log) abortedBetween(segments segmentList, place int, first, end int64) 
 	return aborted, nil
 }
 
-func collectAborted(segments segmentList, first, end int64) ([]AbortedTxn, error) {
+func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedTxn, error) {
 	var txns []AbortedTxn
 	for _, s := range segments {
 		x := s.txnIndex.Load()
@@ -257,6 +257,9 @@ func collectAborted(segments segmentList, first, end int64) ([]AbortedTxn, error
 		txns, done, err = x.CollectAbortedTxns(txns, first, end)
 		if s.gone.Load() {
 			return nil, errSegmentGone // its index may lack what compaction removed
+		}
+		if l.closed.Load() {
+			return nil, ErrClosed // its directory may have been renamed, and then the index was not found
 		}
 		if err != nil || done {
 			return txns, err

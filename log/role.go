@@ -67,6 +67,17 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	return nil
 }
 
+// takeLeaderEpoch notes the epoch in which another log with the same batches leads. The batches do not tell of it if
+// nothing has been written in it.
+func (l *Log) takeLeaderEpoch(from *Log) error {
+	if !from.leading.Load() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.noteEpochLocked(from.LeaderEpoch(), l.logEndOffset.Load())
+}
+
 // takeRole gives the log the role of the one whose place it takes.
 func (l *Log) takeRole(from *Log) {
 	from.mu.Lock()
