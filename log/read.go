@@ -31,9 +31,12 @@ func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (Fet
 type readerView struct {
 	segments    *segmentList
 	truncations uint32
+	truncating  bool // files may still be cut, although segments and truncations do not change again
 }
 
-func (l *Log) seen() readerView { return readerView{l.segments.Load(), l.truncations.Load()} }
+func (l *Log) seen() readerView {
+	return readerView{l.segments.Load(), l.truncations.Load(), l.truncating.Load()}
+}
 
 // changedSince reports whether err may come from a change of the log since v: segments were deleted before their file
 // was opened, or batches were truncated while they were read. The reader should then try again.
@@ -42,8 +45,8 @@ func (l *Log) changedSince(v readerView, err error) bool {
 	if errors.As(err, &outOfRange) {
 		return false
 	}
-	if errors.Is(err, errSegmentGone) {
-		// The goroutine that removed the segment holds mu until the new list of segments is published. Wait for that.
+	if errors.Is(err, errSegmentGone) || v.truncating {
+		// The goroutine that removes segments or cuts their files holds mu until it is done. Wait for that.
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.Err() == nil

@@ -126,6 +126,9 @@ type truncation struct {
 // finish brings the files and all state in line with the log's end. It can be called again if it failed.
 func (t *truncation) finish() error {
 	l := t.log
+	if err := l.lowerStartLocked(t.offset); err != nil {
+		return err
+	}
 	// The newest segment goes first, so that a crash leaves no hole: the log then only ends later than it should.
 	for n := len(t.removed); n > 0; n-- {
 		if err := l.deleteSegmentLocked(t.removed[n-1], t.producers, "log truncation"); err != nil {
@@ -158,7 +161,6 @@ func (t *truncation) finish() error {
 	if err != nil {
 		return err
 	}
-	l.logStartOffset.Store(min(l.logStartOffset.Load(), t.offset))
 	l.epochs.Load().TruncateFromEnd(t.offset)
 	if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {
 		return err
@@ -194,6 +196,25 @@ func (l *Log) distrust(offset int64) error {
 		return nil
 	}
 	return l.manager.checkpointRecoveryPoints(dir)
+}
+
+// lowerStartLocked lowers the log start offset before a truncation below it changes files, and writes its checkpoint.
+// With the old checkpoint, the next start would take the batches that are appended from now on for deleted ones.
+func (l *Log) lowerStartLocked(offset int64) error {
+	start, dir := l.logStartOffset.Load(), l.location.Load().dir
+	if offset >= start {
+		return nil
+	}
+	l.logStartOffset.Store(max(offset, (*l.segments.Load())[0].baseOffset))
+	if l.IsFuture() {
+		return nil
+	}
+	err := l.manager.writeCheckpoint(dir, dir.logStarts, logStartOf)
+	if err != nil {
+		l.logStartOffset.Store(start) // so that the next try writes it
+		dir.logStartsChanged.Store(true)
+	}
+	return err
 }
 
 // leaveJournalLocked makes void what the journal has of the log. What only the journal has is synced before.
@@ -335,6 +356,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	segments := *l.segments.Load()
 	l.truncations.Add(1) // a flush under way must not count what it has seen as synced, even if the rest is done later
 	return l.finishLocked("truncate", func() error {
+		if err := l.lowerStartLocked(offset); err != nil {
+			return err
+		}
 		if err := l.deleteSegmentsLocked(segments, producers, "log truncation"); err != nil {
 			return err
 		}
