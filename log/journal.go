@@ -58,6 +58,7 @@ type journalFile struct {
 	salt       uint64 // differs each time that the file is used
 	size       int64
 	logs       map[journalKey]bool // that have records here which may still count
+	voidedBy   []*journalFile      // newer files that make records here void; they are not emptied before this one
 	isFull     bool                // it gets no more records, and is to be emptied
 	isOld      bool                // an earlier process has written it
 	isEmptying bool
@@ -200,13 +201,11 @@ func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 			return false, nil
 		}
 	}
-	if err := j.appendLocked(f); err != nil {
-		return false, err
-	}
-	for i := range tails {
+	for i := range tails { // first, because a start can find the records also if their sync fails
 		f.logs[journalKeyOf(tails[i].log)] = true
 	}
-	return true, nil
+	err = j.appendLocked(f)
+	return err == nil, err
 }
 
 // sealJournalRecord fills in everything before the batches of a record.
@@ -359,6 +358,11 @@ func (j *journal) emptyFull() {
 // empty syncs the logs that a full file names, so that the file can be used again.
 func (j *journal) empty(f *journalFile) {
 	j.mu.Lock()
+	if slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) }) {
+		f.isEmptying = false
+		j.mu.Unlock()
+		return
+	}
 	named := maps.Clone(f.logs)
 	j.mu.Unlock()
 	var logs []*Log
@@ -387,7 +391,7 @@ func (j *journal) empty(f *journalFile) {
 			err = syncFile(f.file)
 		}
 		if err == nil {
-			f.isFree, f.isFull, f.isOld, f.logs = true, false, false, nil
+			f.isFree, f.isFull, f.isOld, f.logs, f.voidedBy = true, false, false, nil, nil
 		}
 	}
 	if err != nil {
@@ -428,7 +432,7 @@ func (j *journal) forget(l *Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	key := journalKeyOf(l)
-	if !slices.ContainsFunc(j.files, func(f *journalFile) bool { _, ok := f.logs[key]; return ok }) {
+	if !j.hasLocked(key) {
 		return nil
 	}
 	f := j.current
@@ -445,10 +449,29 @@ func (j *journal) forget(l *Log) error {
 	if err := j.appendLocked(f); err != nil {
 		return err
 	}
+	j.noteVoid(key, f)
+	return nil
+}
+
+// noteVoid notes that a record in the file by has made all earlier records of a log void.
+func (j *journal) noteVoid(key journalKey, by *journalFile) {
 	for _, f := range j.files {
+		if f.logs[key] && f != by && !slices.Contains(f.voidedBy, by) {
+			f.voidedBy = append(f.voidedBy, by)
+		}
 		delete(f.logs, key)
 	}
-	return nil
+}
+
+// has reports whether the journal has records of a log that count.
+func (j *journal) has(l *Log) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.hasLocked(journalKeyOf(l))
+}
+
+func (j *journal) hasLocked(key journalKey) bool {
+	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.logs[key] })
 }
 
 // read reads the files that an earlier process has left, and returns the records that count. When all logs have been
@@ -473,14 +496,14 @@ func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 	slices.SortFunc(j.files, func(a, b *journalFile) int { return compareInt64(int64(a.generation), int64(b.generation)) })
 	for _, f := range j.files {
 		if f.generation > 0 {
-			f.read(contents[f][journalHeaderSize:], records)
+			j.readRecords(f, contents[f][journalHeaderSize:], records)
 		}
 	}
 	return records, nil
 }
 
-// read adds the records of a file to those of earlier ones.
-func (f *journalFile) read(b []byte, records map[journalKey][]journalRecord) {
+// readRecords adds the records of a file to those of earlier ones.
+func (j *journal) readRecords(f *journalFile, b []byte, records map[journalKey][]journalRecord) {
 	for len(b) >= journalRecordSize {
 		size := int64(journalRecordSize) + int64(binary.BigEndian.Uint32(b[4:]))
 		if size > int64(len(b)) || journalChecksum(f.salt, b[4:size]) != binary.BigEndian.Uint32(b) {
@@ -491,6 +514,7 @@ func (f *journalFile) read(b []byte, records map[journalKey][]journalRecord) {
 		copy(key.topicID[:], b[12:])
 		if partition&journalForgets != 0 {
 			delete(records, key)
+			j.noteVoid(key, f)
 		} else {
 			f.logs[key] = true
 			records[key] = append(records[key], journalRecord{int64(binary.BigEndian.Uint64(b[28:])), b[journalRecordSize:size]})

@@ -220,7 +220,9 @@ func (l *Log) lowerStartLocked(offset int64) error {
 // leaveJournalLocked makes void what the journal has of the log. What only the journal has is synced before.
 func (l *Log) leaveJournalLocked() error {
 	l.durableIn = nil
-	if synced := l.syncedOffset.Load(); synced < l.durableOffset.Load() {
+	journal := l.location.Load().dir.journal
+	// The durable offset does not count what an earlier process has written to the journal.
+	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.has(l) {
 		segments := *l.segments.Load()
 		for _, s := range segments[max(0, segments.floor(synced)):] {
 			if err := l.syncSegment(s, false); err != nil {
@@ -228,7 +230,7 @@ func (l *Log) leaveJournalLocked() error {
 			}
 		}
 	}
-	return l.location.Load().dir.journal.forget(l)
+	return journal.forget(l)
 }
 
 // cutSegmentLocked cuts the files of a segment at pos, where the batch begins that holds

@@ -1,0 +1,92 @@
+package log
+
+import (
+	"math/rand/v2"
+	"syscall"
+	"testing"
+)
+
+// Files of the journal are emptied in any order. The record that makes those of an older file void must outlast them.
+func TestTruncatedRecordsStayVoidWhileAnOlderFileIsLeft(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		fsys := newFaultyFS()
+		options := func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 }
+		m, logs := openPartitions(t, fsys, 3, options)
+		for _, l := range logs {
+			appendDurably(t, l) // syncs the log's own files
+		}
+		j := m.dirs[0].journal
+		mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
+		mustAppend(t, logs[1], testBatch(t, 1, 100, 1))
+		j.write(logs[:2])
+		logs[1].takeOffline(&StorageError{Err: syscall.EPERM}) // so the first file cannot be emptied
+		appendDurably(t, logs[2])
+		if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
+			t.Fatal(cut, err)
+		}
+		if restart { // the first file is kept for the log that cannot be loaded
+			kill(m)
+			fsys.MkdirAll("/d/t-1/00000000000000000009.log", 0o755)
+			m, _ = openPartitions(t, fsys, 1, options)
+		} else {
+			appendDurably(t, logs[2])
+		}
+		kill(m)
+		m, logs = openPartitions(t, fsys, 1, options)
+		if end := logs[0].LogEndOffset(); end != 1 {
+			t.Errorf("restart %v: the log was truncated to 1, and ends at %d", restart, end)
+		}
+		kill(m)
+	}
+}
+
+// A write to the journal can be found by the next start although its sync has failed.
+func TestTruncatedRecordsStayVoidAfterFailedSyncOfJournal(t *testing.T) {
+	fsys := newFaultyFS()
+	options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
+	m, logs := openPartitions(t, fsys, 2, options)
+	for _, l := range []*Log{logs[0], logs[1], logs[1]} {
+		appendDurably(t, l)
+	}
+	m.dirs[0].journal.current.isEmptying = true // and so it stays
+	mustAppend(t, logs[0], testBatch(t, 1, 100, 1))
+	fsys.failAfter(2, 1, syscall.EIO)
+	if done, _ := m.dirs[0].journal.write(logs[:1]); len(done) > 0 || !fsys.repair() {
+		t.Fatal("the sync did not fail")
+	}
+	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
+		t.Fatal(cut, err)
+	}
+	kill(m)
+	m, logs = openPartitions(t, fsys, 1, options)
+	defer kill(m)
+	if end := logs[0].LogEndOffset(); end != 1 {
+		t.Errorf("the log was truncated to 1, and ends at %d", end)
+	}
+}
+
+// After a kill, records can be durable by the journal alone until its old files have been emptied.
+func TestTruncationAfterStartKeepsWhatOnlyTheJournalHas(t *testing.T) {
+	options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
+	for change, died := 1, true; died; change++ {
+		fsys := newFaultyFS()
+		m, logs := openPartitions(t, fsys, 1, options)
+		for range 5 {
+			appendDurably(t, logs[0])
+		}
+		kill(m)
+		fsys.MkdirAll("/d/broken-0/00000000000000000000.log", 0o755) // keeps the old files
+		m, logs = openPartitions(t, fsys, 1, options)
+		fsys.dieAfter(change)
+		_, err := truncateTo(logs[0], 4)
+		died = err != nil
+		kill(m)
+		for seed := range uint64(8) {
+			m, logs = openPartitions(t, fsys.cutPower(rand.New(rand.NewPCG(seed, 1))), 1, func(o *ManagerOptions) { o.NoBackground = true })
+			if end := logs[0].LogEndOffset(); end < 4 {
+				t.Fatalf("power cut at change %d, seed %d: the log ends at %d", change, seed, end)
+			}
+			kill(m)
+		}
+	}
+}
