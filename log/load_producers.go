@@ -60,6 +60,13 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	p := NewProducerStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	p.SetSnapshots(r.snapshots)
+	// A snapshot of batches that are lost must not come back with a power cut: by its name it would fit those that are
+	// appended now.
+	if newest, _ := p.LatestSnapshot(); newest > end {
+		if err := errors.Join(p.RemoveSnapshotsAfter(end), l.fs().SyncDir(r.dir)); err != nil {
+			return err
+		}
+	}
 	drop := dropSnapshots
 	if r.clean {
 		drop = l.removeStraySnapshots

@@ -516,6 +516,9 @@ func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below int
 		}
 	}
 	p.SetEndOffset(end)
+	if !p.IsEmpty() {
+		l.producersSeen.Store(true) // a truncation can bring back producers that the start did not find
+	}
 	return nil
 }
 

@@ -1,0 +1,72 @@
+package log
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// A power cut leaves a producer snapshot, but not the batches below it. Others take their offsets.
+func TestSnapshotOfLostBatchesStaysRemovedAfterPowerCut(t *testing.T) {
+	fsys := newFaultyFS()
+	clock := newTestClock()
+	clock.now = time.UnixMilli(1)
+	options := func(o *ManagerOptions) { o.NoBackground, o.Now = true, clock.Now }
+	m, logs := openPartitions(t, fsys, 1, options)
+	l := logs[0]
+	appendDurably(t, l)
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	m.RunCheckpoint()
+	size := l.Size()
+	for _, batch := range [][]byte{transactionalBatch(t, 0, 7, 0), transactionalBatch(t, 0, 7, 1)} {
+		mustAppend(t, l, batch)
+		if err := l.producers.TakeSnapshot(true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fsys.SyncDir(l.Dir())
+	kill(m)
+	segment := fsys.names[l.segments.Load().active().path(l.Dir(), logSuffix)]
+	segment.data = segment.data[:size]
+
+	r := rand.New(rand.NewPCG(1, 1))
+	fsys = fsys.cutPower(r)
+	m, logs = openPartitions(t, fsys, 1, options)
+	for range 3 {
+		appendDurably(t, logs[0])
+	}
+	kill(m)
+	m, logs = openPartitions(t, fsys.cutPower(r), 1, options)
+	defer kill(m)
+	if producers := logs[0].ActiveProducers(); len(producers) > 0 {
+		t.Errorf("the log has no batch of %+v", producers)
+	}
+}
+
+// A start finds no producer, because the only one has expired. Then a truncation opens its transaction again.
+func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
+	dir := t.TempDir()
+	m := testManager(t, dir, nil)
+	l := testLog(t, m, nil)
+	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	m = testManager(t, dir, nil)
+	l = m.Get(testPartition)
+	if _, err := truncateTo(l, 1); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, testBatch(t, 1, 10, 1))
+	m.RunProgress()
+	kill(m)
+	l = testManager(t, dir, nil).Get(testPartition)
+	if l.RaiseHighWatermark(2, noLeaderEpoch); l.LastStableOffset() != 0 {
+		t.Errorf("the last stable offset is %d, behind an open transaction", l.LastStableOffset())
+	}
+}
