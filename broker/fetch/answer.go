@@ -40,6 +40,7 @@ func (f *fetch) addPartition(i int) *protocol.FetchResponsePartition {
 func (f *fetch) answer() {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
+		f.c.WaitingFetches.Add(-1)
 	}
 	if f.overQuota() {
 		f.answerNothingYet()

@@ -19,6 +19,9 @@ import (
 // single write of everything is cheaper.
 const inlineRegion = 8 << 10
 
+// maxInline bounds the bytes that are copied into one answer for a consumer. The rest is sent by sendfile.
+const maxInline = 1 << 20
+
 // read reads all partitions into results. It reports whether the answer can be sent: there are enough bytes or an error,
 // or there is nothing to wait for.
 func (f *fetch) read() bool {
@@ -127,7 +130,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.r.Version <= 3 && res.region.Size() > 0 {
 		return f.readOld(l, p, res, data.NextOffset, most, minOneBatch)
 	}
-	if res.region.Size() > 0 && res.region.Size() < inlineRegion {
+	if res.region.Size() > 0 && res.region.Size() < inlineRegion && (f.replica || len(f.r.Scratch) < maxInline) {
 		return f.copyRegion(res)
 	}
 	return nil

@@ -22,7 +22,7 @@ func (f *fetch) lookLocked() bool {
 		if f.isFed() {
 			f.addChanged()
 		}
-		if enough := f.read(); enough || f.late.Load() || f.isFed() && f.isHurried() {
+		if enough := f.read(); enough || f.late.Load() || f.isFed() && f.isHurried() || !f.mayWait() {
 			f.ended = true
 			return true
 		}
@@ -40,6 +40,21 @@ func (f *fetch) lookLocked() bool {
 		// Waiting longer would not change that, so the next look is the last.
 		f.late.Store(true)
 	}
+	return false
+}
+
+// maxWaitingFetches bounds the fetches of one connection that wait. Each keeps the records that it has copied or
+// converted, and all can be answered at the same time, when it is too late for the connection to stop reading requests.
+// Further fetches are answered with what there is. That makes no client spin: their answers follow those that wait.
+const maxWaitingFetches = 4
+
+// mayWait reports whether the request may be parked. If so, it counts as waiting until it is answered, and the caller
+// must set f.waiter.
+func (f *fetch) mayWait() bool {
+	if f.waiter != nil || f.c.WaitingFetches.Add(1) <= maxWaitingFetches {
+		return true
+	}
+	f.c.WaitingFetches.Add(-1)
 	return false
 }
 

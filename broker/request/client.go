@@ -17,6 +17,9 @@ type Client struct {
 	// none does.
 	Follower atomic.Int32
 
+	// WaitingFetches is how many Fetch requests of this connection wait for records.
+	WaitingFetches atomic.Int32
+
 	// Name and version that the client software gives itself in ApiVersions (KIP-511); empty before that. Only the reading
 	// goroutine uses them.
 	SoftwareName, SoftwareVersion string
