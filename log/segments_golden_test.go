@@ -106,6 +106,9 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		ok, err := r.log.TruncateTo(r.number(args[0]), r.log.LeaderEpoch())
 		r.must(err)
 		r.behind = r.behind || ok
+		// After a truncation into a batch Apache names the next segment after the log end offset. We name it after the
+		// end of the last batch, see gaps.go and TestPowerCutLeavesNoHoleBeforeATruncation.
+		r.log.missing = 0
 		return fmt.Sprint(ok)
 	case "retain":
 		n, err := r.log.DeleteOldSegments()
