@@ -209,7 +209,13 @@ func (l *Log) lowerStartLocked(offset int64) error {
 	if l.IsFuture() {
 		return nil
 	}
-	err := l.manager.writeCheckpoint(dir, dir.logStarts, logStartOf)
+	dir.checkpointMu.Lock() // waits for a checkpoint that may have the old offset
+	written, err := dir.logStarts.Read()
+	dir.checkpointMu.Unlock()
+	if err == nil && written[l.partition] <= offset {
+		return nil // usually so, and then the truncation needs no room on the disk
+	}
+	err = l.manager.writeCheckpoint(dir, dir.logStarts, logStartOf)
 	if err != nil {
 		l.logStartOffset.Store(start) // so that the next try writes it
 		dir.logStartsChanged.Store(true)
