@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -95,12 +96,10 @@ func (c *call) createConsumer() (any, error) {
 	if i.name == "" {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
-	switch req.Format {
-	case "", "binary":
-	case "json":
-		i.format = formatJSON
-	default:
-		return nil, errorf(codeUnprocessable, "The formats are binary and json")
+	if req.Format != "" {
+		if i.format = format(strings.ToLower(req.Format)); !i.format.isKnown() {
+			return nil, errorf(codeUnprocessable, "The format is "+formatNames)
+		}
 	}
 	switch req.Reset {
 	case "", "latest":
@@ -423,7 +422,7 @@ type recordV2 struct {
 func (c *call) records() (any, error) {
 	wanted, err := formatOf(c.acceptedFormat())
 	if err != nil {
-		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.json.v2+json or application/vnd.kafka.binary.v2+json")
+		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)
 	}
 	most := maxPollBytes
 	if text := c.URL.Query().Get("max_bytes"); text != "" {
@@ -481,18 +480,25 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 }
 
 func (i *instance) answer(c *call, most int) (any, error) {
+	schemas, err := c.schemas()
+	if err != nil {
+		return nil, err
+	}
 	out, size := []recordV2{}, 0
 	for _, r := range i.pending {
-		if size += len(r.Key) + len(r.Value); size > most && len(out) > 0 {
+		if size+len(r.Key)+len(r.Value) > most && len(out) > 0 {
 			break
 		}
-		key, ok1 := i.format.encode(r.Key)
-		value, ok2 := i.format.encode(r.Value)
-		if !ok1 || !ok2 {
+		key, keyErr := i.format.encode(r.Key, schemas)
+		value, err := i.format.encode(r.Value, schemas)
+		if err = cmp.Or(keyErr, err); err != nil {
 			if len(out) > 0 {
 				break // the next request is told
 			}
-			return nil, errorf(codeKafka, "The record at offset %d of %s-%d is not JSON: read it with an instance of the format binary, or go on behind it", r.Offset, r.Topic, r.Partition)
+			return nil, unreadable(r, public(err))
+		}
+		if size += len(r.Key) + len(r.Value); i.format.hasSchemas() {
+			size += max(0, len(key)+len(value)-len(r.Key)-len(r.Value)) // the JSON can be much longer
 		}
 		out = append(out, recordV2{r.Topic, key, value, r.Partition, r.Offset})
 	}
@@ -515,6 +521,14 @@ func (i *instance) answer(c *call, most int) (any, error) {
 		kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, i.consumed) // what fails is committed with the next records
 	}
 	return answered, nil
+}
+
+// unreadable returns the answer for a record that cannot be converted. The instance stays before it.
+func unreadable(r *kgo.Record, e *Error) error {
+	if e.Code/100 != http.StatusUnprocessableEntity {
+		return e // rights are missing, or the registry does not answer
+	}
+	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or go on behind it", r.Offset, r.Topic, r.Partition, e.Message)
 }
 
 // commit commits the offsets that the request names as processed, or without any all that the instance has returned.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"mime"
 	"net"
 	"net/http"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
@@ -44,10 +44,11 @@ const Self = "this-broker:1"
 
 // Handler is the HTTP API. Its requests come from a [httpapi.Server].
 type Handler struct {
-	opts      Options
-	mux       http.ServeMux
-	clients   clients
-	consumers consumers
+	opts       Options
+	mux        http.ServeMux
+	clients    clients
+	consumers  consumers
+	converting *auth.Turns // see maxConverting
 }
 
 // call is one request.
@@ -60,7 +61,7 @@ type call struct {
 
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
-	h := &Handler{opts: opts}
+	h := &Handler{opts: opts, converting: auth.NewTurns(maxConverting, maxWaiting)}
 	h.clients.init()
 	h.consumers.init()
 	for pattern, answer := range map[string]func(*call) (any, error){
@@ -161,6 +162,11 @@ const (
 	codeInstanceExists    = 40901
 	codeWrongFormat       = 40601
 	codeUnprocessable     = 422
+	codeNoKeySchema       = 42201
+	codeNoValueSchema     = 42202
+	codeConversion        = 42203
+	codeInvalidSchema     = 42205
+	codeSchemaNotFound    = 42207
 	codeKafka             = 50002
 	codeKafkaRetriable    = 50003
 )
@@ -237,41 +243,19 @@ type created struct{ body any }
 func (c *call) decode(into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxBodyBytes))
 	d.UseNumber()
-	if err := d.Decode(into); err != nil && !errors.Is(err, io.EOF) {
-		var large *http.MaxBytesError
-		if errors.As(err, &large) {
-			return errorf(http.StatusRequestEntityTooLarge, "The request is larger than %d bytes", large.Limit)
-		}
-		return errorf(http.StatusBadRequest, "The request is not what this path takes: %v", err)
+	if err := d.Decode(into); !errors.Is(err, io.EOF) {
+		return bodyError(err)
 	}
 	return nil
 }
 
-// format is how keys and values are written in JSON.
-type format string
-
-const (
-	formatBinary format = "binary" // base 64
-	formatJSON   format = "json"
-)
-
-// formatOf reads the format of a content type such as application/vnd.kafka.json.v2+json.
-func formatOf(contentType string) (format, error) {
-	name, _, err := mime.ParseMediaType(contentType)
-	if err == nil {
-		if rest, ok := strings.CutPrefix(name, "application/vnd.kafka."); ok {
-			switch kind, _, _ := strings.Cut(rest, "."); kind {
-			case "json":
-				return formatJSON, nil
-			case "binary", "v2+json", "v2":
-				return formatBinary, nil
-			case "avro", "jsonschema", "protobuf":
-				return "", errorf(http.StatusUnsupportedMediaType, "Records with schemas are not supported here: use a serializer, or the formats binary and json")
-			}
-		}
-		if name == "application/json" || name == "application/octet-stream" {
-			return formatBinary, nil
-		}
+// bodyError returns the answer to a body that cannot be read; nil for nil.
+func bodyError(err error) error {
+	if _, isOwn := errors.AsType[*Error](err); err == nil || isOwn {
+		return err
 	}
-	return "", errorf(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: want application/vnd.kafka.json.v2+json or application/vnd.kafka.binary.v2+json")
+	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return errorf(http.StatusRequestEntityTooLarge, "The request is larger than %d bytes", large.Limit)
+	}
+	return errorf(http.StatusBadRequest, "The request is not what this path takes: %.1000v", err)
 }

@@ -1,28 +1,20 @@
 package rest
 
 import (
-	"bytes"
-	"encoding/base64"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-)
 
-// produceRequest is a request of v2.
-type produceRequest struct {
-	Records []struct {
-		Key       json.RawMessage `json:"key"`
-		Value     json.RawMessage `json:"value"`
-		Partition *int32          `json:"partition"`
-		Timestamp *int64          `json:"timestamp"`
-	} `json:"records"`
-}
+	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+)
 
 // written is what became of a record.
 type written struct {
@@ -44,32 +36,37 @@ func (c *call) produce() (any, error) {
 			return nil, err
 		}
 	}
-	var req produceRequest
-	if err := c.decode(&req); err != nil {
+	req, err := c.readProduceRequest()
+	if err != nil {
 		return nil, err
 	}
-	if len(req.Records) == 0 {
+	if len(req.records) == 0 {
 		return nil, errorf(codeUnprocessable, "There are no records")
 	}
-	records, highest := make([]*kgo.Record, len(req.Records)), all
-	for i, r := range req.Records {
-		out := &kgo.Record{Topic: c.PathValue("topic"), Partition: all}
-		if out.Key, err = format.decode(r.Key); err == nil {
-			out.Value, err = format.decode(r.Value)
+	keys, values, err := c.partsOf(&req, format)
+	if err != nil {
+		return nil, err
+	}
+	records, highest := make([]kgo.Record, len(req.records)), all
+	for i, r := range req.records {
+		out := &records[i]
+		out.Topic, out.Partition = c.PathValue("topic"), all
+		if out.Key, err = keys.bytesOf(r.key); err == nil {
+			out.Value, err = values.bytesOf(r.value)
 		}
 		if err != nil {
-			return nil, errorf(codeUnprocessable, "Record %d: %v", i+1, err)
+			e := public(err)
+			return nil, errorf(e.Code, "Record %d: %s", i+1, e.Message)
 		}
-		if r.Partition != nil && all < 0 {
-			if out.Partition = *r.Partition; out.Partition < 0 {
+		if r.partition != nil && all < 0 {
+			if out.Partition = *r.partition; out.Partition < 0 {
 				return nil, errorf(codeUnprocessable, "Record %d: a partition is not negative", i+1)
 			}
 			highest = max(highest, out.Partition)
 		}
-		if r.Timestamp != nil {
-			out.Timestamp = time.UnixMilli(*r.Timestamp)
+		if r.timestamp != nil {
+			out.Timestamp = time.UnixMilli(*r.timestamp)
 		}
-		records[i] = out
 	}
 	client, done, err := c.client()
 	if err != nil {
@@ -88,8 +85,8 @@ func (c *call) produce() (any, error) {
 	results := make([]written, len(records))
 	var waiting sync.WaitGroup
 	waiting.Add(len(records))
-	for i, r := range records {
-		client.Produce(c.Context(), r, func(r *kgo.Record, err error) {
+	for i := range records {
+		client.Produce(c.Context(), &records[i], func(r *kgo.Record, err error) {
 			defer waiting.Done()
 			if err != nil {
 				e := public(err)
@@ -107,7 +104,57 @@ func (c *call) produce() (any, error) {
 		KeySchema   *int      `json:"key_schema_id"`
 		ValueSchema *int      `json:"value_schema_id"`
 		Offsets     []written `json:"offsets"`
-	}{Offsets: results}, nil
+	}{keys.schemaID(), values.schemaID(), results}, nil
+}
+
+// part converts the keys or the values of a request of v2.
+type part struct {
+	format  format
+	schemas *schemas     // nil for a format without schemas
+	codec   *serde.Codec // nil if the request names no schema
+	missing error        // for what is not null then
+}
+
+// partsOf gets the schemas of a request. It registers those that are given as texts.
+func (c *call) partsOf(req *produceRequest, f format) (keys, values part, err error) {
+	if !f.hasSchemas() {
+		return part{format: f}, part{format: f}, nil
+	}
+	s, err := c.schemas()
+	of := func(name string, choice schemaChoice, code int) part {
+		p := part{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
+		if err == nil && choice != (schemaChoice{}) {
+			choice.Subject, choice.format = c.PathValue("topic")+"-"+name, f
+			p.codec, err = s.codec(choice)
+		}
+		return p
+	}
+	keys = of("key", req.keySchema, codeNoKeySchema)
+	values = of("value", req.valueSchema, codeNoValueSchema)
+	return keys, values, err
+}
+
+func (p *part) bytesOf(text json.RawMessage) ([]byte, error) {
+	switch {
+	case isNull(text):
+		return nil, nil
+	case p.codec != nil:
+		return p.schemas.encode(p.codec, text)
+	case p.schemas != nil:
+		return nil, p.missing
+	}
+	b, err := p.format.decode(text)
+	if err != nil {
+		return nil, errorf(codeUnprocessable, "%v", err)
+	}
+	return b, nil
+}
+
+func (p *part) schemaID() *int {
+	if p.codec == nil {
+		return nil
+	}
+	return &p.codec.ID
 }
 
 func parsePartition(text string) (int32, error) {
@@ -116,39 +163,6 @@ func parsePartition(text string) (int32, error) {
 		return 0, errorf(codePartitionNotFound, "Partition not found.")
 	}
 	return int32(n), nil
-}
-
-// decode returns the bytes of a key or value in JSON. null is none.
-func (f format) decode(text json.RawMessage) ([]byte, error) {
-	if len(text) == 0 || string(text) == "null" {
-		return nil, nil
-	}
-	if f == formatJSON {
-		var compact bytes.Buffer
-		err := json.Compact(&compact, text)
-		return compact.Bytes(), err
-	}
-	var encoded string
-	if err := json.Unmarshal(text, &encoded); err != nil {
-		return nil, errors.New("in the format binary, keys and values are strings in base 64")
-	}
-	b, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil {
-		return nil, errors.New("the key or the value is not in base 64")
-	}
-	return b, nil
-}
-
-// encode is the reverse of decode. It reports false if a record has no JSON.
-func (f format) encode(b []byte) (json.RawMessage, bool) {
-	if b == nil {
-		return json.RawMessage("null"), true
-	}
-	if f == formatJSON {
-		return b, json.Valid(b)
-	}
-	text, err := json.Marshal(b) // a string in base 64
-	return text, err == nil
 }
 
 // recordV3 is a record of a request of v3, which is a stream of them.
@@ -165,36 +179,74 @@ type headerV3 struct {
 	Value []byte `json:"value"` // in base 64
 }
 
+// dataV3 is a key or a value.
 type dataV3 struct {
-	Type string          `json:"type"`
-	Data json.RawMessage `json:"data"`
+	Type     string          `json:"type"`
+	Data     json.RawMessage `json:"data"`
+	Strategy string          `json:"subject_name_strategy"`
+	schemaChoice
 }
 
-func (d *dataV3) decode() ([]byte, error) {
+// decode returns the bytes of a key or a value, and what the result says of it. subject is the topic's.
+func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err error) {
 	if d == nil {
-		return nil, nil
+		return nil, nil, nil
 	}
-	switch d.Type {
-	case "JSON", "":
-		return formatJSON.decode(d.Data)
-	case "BINARY":
-		return formatBinary.decode(d.Data)
-	case "STRING":
-		if len(d.Data) == 0 || string(d.Data) == "null" {
-			return nil, nil
+	f := format(strings.ToLower(d.Type))
+	namesSchema := d.schemaChoice != (schemaChoice{}) || d.Strategy != ""
+	switch {
+	case isNull(d.Data):
+	case f == "" || f.hasSchemas():
+		return d.withSchema(s, subject, namesSchema)
+	case namesSchema:
+		err = errors.New("only the types AVRO, JSONSCHEMA and PROTOBUF have schemas")
+	case f.isKnown():
+		b, err = f.decode(d.Data)
+	case f == "string":
+		var text string
+		if json.Unmarshal(d.Data, &text) != nil {
+			err = errors.New("data of the type STRING is a string")
 		}
-		var s string
-		if err := json.Unmarshal(d.Data, &s); err != nil {
-			return nil, errors.New("data of the type STRING is a string")
-		}
-		return []byte(s), nil
+		b = []byte(text)
+	default:
+		err = errors.New("the types are BINARY, JSON, STRING, AVRO, JSONSCHEMA and PROTOBUF")
 	}
-	return nil, errors.New("the types are BINARY, JSON and STRING; records with schemas are not supported here")
+	if err != nil {
+		return nil, nil, errorf(http.StatusBadRequest, "%v", err)
+	}
+	return b, &sizeV3{Type: d.Type, Size: len(b)}, nil
+}
+
+// withSchema is decode for data that may have a schema. Without a type and a schema it has the latest one of the subject, or is
+// plain JSON if there is no such subject.
+func (d *dataV3) withSchema(s *schemas, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
+	if d.Strategy != "" && d.Strategy != "TOPIC_NAME" {
+		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy is TOPIC_NAME; name other subjects with the field subject")
+	}
+	choice := d.schemaChoice
+	choice.Subject, choice.format = cmp.Or(choice.Subject, subject), format(strings.ToLower(d.Type))
+	codec, err := s.codec(choice)
+	if err != nil && public(err).Code == codeSchemaNotFound && d.Type == "" && !namesSchema {
+		b, err := formatJSON.decode(d.Data)
+		return b, &sizeV3{Type: "JSON", Size: len(b)}, err
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	b, err := s.encode(codec, d.Data)
+	size := &sizeV3{Size: len(b), SchemaID: codec.ID}
+	for f, kind := range schemaTypes {
+		if kind == codec.Type {
+			size.Type = strings.ToUpper(string(f))
+		}
+	}
+	return b, size, err
 }
 
 type sizeV3 struct {
-	Type string `json:"type"`
-	Size int    `json:"size"`
+	Type     string `json:"type"`
+	Size     int    `json:"size"`
+	SchemaID int    `json:"schema_id,omitempty"`
 }
 
 type writtenV3 struct {
@@ -226,6 +278,10 @@ func (c *call) produceV3() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	schemas, err := c.schemas()
+	if err != nil {
+		return nil, err
+	}
 	c.w.Header().Set("Content-Type", "application/json")
 	http.NewResponseController(c.w).EnableFullDuplex() // results go out while records come in
 	results := make(chan chan any, maxPendingV3)
@@ -253,7 +309,8 @@ func (c *call) produceV3() (any, error) {
 			result <- errorf(http.StatusBadRequest, "Record %d: %v", n, err)
 			break
 		}
-		r, err := in.record(topic.Topic, len(topic.Partitions))
+		out := writtenV3{Code: http.StatusOK, Cluster: cluster, Topic: topic.Topic}
+		r, err := in.record(schemas, len(topic.Partitions), &out)
 		if err != nil {
 			result <- public(err)
 			continue
@@ -263,13 +320,7 @@ func (c *call) produceV3() (any, error) {
 				result <- public(err)
 				return
 			}
-			out := writtenV3{Code: http.StatusOK, Cluster: cluster, Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UTC()}
-			if in.Key != nil {
-				out.Key = &sizeV3{in.Key.Type, len(r.Key)}
-			}
-			if in.Value != nil {
-				out.Value = &sizeV3{in.Value.Type, len(r.Value)}
-			}
+			out.Partition, out.Offset, out.Timestamp = r.Partition, r.Offset, r.Timestamp.UTC()
 			result <- out
 		})
 	}
@@ -278,14 +329,15 @@ func (c *call) produceV3() (any, error) {
 	return answered, nil
 }
 
-func (in *recordV3) record(topic string, partitions int) (*kgo.Record, error) {
-	r := &kgo.Record{Topic: topic, Partition: -1}
+// record returns the record for the topic of a result, and notes its key and its value there.
+func (in *recordV3) record(s *schemas, partitions int, out *writtenV3) (*kgo.Record, error) {
+	r := &kgo.Record{Topic: out.Topic, Partition: -1}
 	var err error
-	if r.Key, err = in.Key.decode(); err == nil {
-		r.Value, err = in.Value.decode()
+	if r.Key, out.Key, err = in.Key.decode(s, r.Topic+"-key"); err == nil {
+		r.Value, out.Value, err = in.Value.decode(s, r.Topic+"-value")
 	}
 	if err != nil {
-		return nil, errorf(http.StatusBadRequest, "%v", err)
+		return nil, err
 	}
 	if in.Partition != nil {
 		if r.Partition = *in.Partition; r.Partition < 0 || int(r.Partition) >= partitions {

@@ -2,11 +2,13 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,14 +40,16 @@ const endedWait = time.Second
 
 func consumeCommand() *command {
 	o := consumeOptions{tail: -1, max: -1}
-	var partitions, format string
-	var keys bool
+	var partitions, format, registry string
+	var keys, raw bool
 	return &command{
 		name: "consume", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "print records: new ones, or from a given place",
 		detail: `
 Prints the value of each record on its own line. -o json prints one JSON object per line. --format takes
 %t topic, %p partition, %o offset, %d{strftime[%F %T]} or %d timestamp, %k key, %v value,
 %h{%k=%v } headers, \n and \t.
+
+Keys and values that name a schema of the registry are shown as JSON; -o json adds keyJson and valueJson.
 
 The exit code is 3 if --wait ends before --max records were read.`,
 		complete: []string{"topic"},
@@ -63,6 +67,8 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			f.string(&format, "format", 'f', "FORMAT", "how a record is written")
 			f.bool(&keys, "keys", 'k', "write key, tab, value")
 			f.bool(&o.readCommitted, "read-committed", 0, "exclude records of open and aborted transactions")
+			f.bool(&raw, "raw", 0, "do not read keys and values with their schemas")
+			registryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
 			o.topics = args
@@ -85,6 +91,10 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			write, err := e.recordWriter(format)
 			if err != nil {
 				return err
+			}
+			if !raw {
+				schemas := &schemaReader{e: e, url: cmp.Or(registry, e.getenv("BARNABAS_REGISTRY"))}
+				write = schemas.around(write, e.output == "json" || strings.Contains(format, "%k"))
 			}
 			_, err = e.consume(o, write)
 			return err

@@ -34,6 +34,7 @@ type produceOptions struct {
 	zeroEnds     bool // a zero byte ends a record, not a newline
 	asJava       bool // a carriage return before the newline is part of the line's end
 	keyOptional  bool // a line without keySeparator has no key
+	schemas      schemaWriter
 }
 
 func produceCommand() *command {
@@ -44,7 +45,8 @@ func produceCommand() *command {
 		name: "produce", args: "TOPIC [VALUE...]", minArgs: 1, maxArgs: -1, summary: "write records from standard input or from arguments",
 		detail: `
 --json reads what consume -o json writes, one object a line:
-{"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}`,
+{"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
+With a schema it takes keyJson and valueJson, if a line has them.`,
 		complete: []string{"topic", ""},
 		flags: func(f *flagSet) {
 			f.string(&o.keySeparator, "key-separator", 'k', "SEP", "each line is key, SEP, value; \\t is a tab")
@@ -60,6 +62,7 @@ func produceCommand() *command {
 			f.string(&o.file, "file", 'f', "FILE", "read this instead of standard input")
 			f.int64(&o.timestampMs, "timestamp", 0, "MS", "the timestamp of all records")
 			f.bool(&o.repeatable, "no-idempotence", 0, "disable the idempotent producer; a retry may then write a record twice")
+			o.schemas.flags(f)
 			f.bool(&quiet, "quiet", 'q', "do not print the number of records")
 		},
 		run: func(e *env, args []string) error {
@@ -72,6 +75,9 @@ func produceCommand() *command {
 				return badUsage("--key-separator goes neither with --json nor with --key")
 			}
 			o.keySeparator = unescape(o.keySeparator)
+			if err := o.schemas.open(e, o.topic); err != nil {
+				return err
+			}
 			var in io.Reader = e.stdin
 			switch {
 			case len(args) > 1 && o.file != "":
@@ -246,6 +252,9 @@ func (o *produceOptions) record(line []byte) (*kgo.Record, error) {
 		if r, err = j.record(); err != nil {
 			return nil, err
 		}
+		if err := o.schemas.takeJSON(r, &j); err != nil {
+			return nil, err
+		}
 	case o.keySeparator != "":
 		key, value, ok := bytes.Cut(line, []byte(o.keySeparator))
 		if !ok && o.keyOptional {
@@ -270,7 +279,7 @@ func (o *produceOptions) record(line []byte) (*kgo.Record, error) {
 	for _, h := range o.headers {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}
-	return r, nil
+	return r, o.schemas.encode(r)
 }
 
 func (o *produceOptions) bytes(b []byte) []byte {

@@ -26,6 +26,12 @@ type recordJSON struct {
 	Value         *string      `json:"value"`
 	ValueEncoding string       `json:"valueEncoding,omitempty"`
 	Headers       []headerJSON `json:"headers,omitempty"`
+
+	// Of a key and a value that were read with a schema.
+	KeySchema   int             `json:"keySchemaId,omitempty"`
+	KeyJSON     json.RawMessage `json:"keyJson,omitempty"`
+	ValueSchema int             `json:"valueSchemaId,omitempty"`
+	ValueJSON   json.RawMessage `json:"valueJson,omitempty"`
 }
 
 type headerJSON struct {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -93,25 +94,9 @@ func schemaShowCommand() *command {
 		flags: func(f *flagSet) { registryFlag(f, &url) },
 		run: func(e *env, args []string) error {
 			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
-				var found schemaRow
-				if id, err := strconv.Atoi(args[0]); err == nil {
-					s, err := registry.SchemaByID(ctx, id)
-					if err != nil {
-						return failed(err, "cannot read schema %d", id)
-					}
-					found = schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}
-				} else {
-					subject, version := args[0], -1
-					if i := strings.LastIndexByte(subject, ':'); i > 0 {
-						if n, err := strconv.Atoi(subject[i+1:]); err == nil && n > 0 {
-							subject, version = subject[:i], n
-						}
-					}
-					s, err := registry.SchemaByVersion(ctx, subject, version)
-					if err != nil {
-						return failed(err, "cannot read the schema of %s", args[0])
-					}
-					found = newSchemaRow(s)
+				found, err := findSchema(ctx, registry, args[0])
+				if err != nil {
+					return err
 				}
 				return e.show(found, func(w io.Writer) error {
 					_, err := fmt.Fprintln(w, strings.TrimSuffix(found.Schema, "\n"))
@@ -120,6 +105,22 @@ func schemaShowCommand() *command {
 			})
 		},
 	}
+}
+
+// findSchema returns the schema that SUBJECT, SUBJECT:VERSION or ID names.
+func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRow, error) {
+	if id, err := strconv.Atoi(name); err == nil {
+		s, err := registry.SchemaByID(ctx, id)
+		return schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}, failed(err, "cannot read schema %d", id)
+	}
+	subject, version := name, -1
+	if i := strings.LastIndexByte(subject, ':'); i > 0 {
+		if n, err := strconv.Atoi(subject[i+1:]); err == nil && n > 0 {
+			subject, version = subject[:i], n
+		}
+	}
+	s, err := registry.SchemaByVersion(ctx, subject, version)
+	return newSchemaRow(s), failed(err, "cannot read the schema of %s", name)
 }
 
 func schemaCheckCommand() *command {
@@ -212,16 +213,27 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	return sr.Schema{Schema: string(text), Type: t}, nil
 }
 
-// schemas calls f with a client of the registry, which logs in as the Kafka client does.
+// schemas calls f with a client of the registry.
 func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) error {
-	c, err := e.client()
+	registry, err := e.registry(url)
 	if err != nil {
 		return err
+	}
+	ctx, cancel := context.WithTimeout(e.ctx, e.timeout)
+	defer cancel()
+	return f(ctx, registry)
+}
+
+// registry returns a client of the registry, which logs in as the Kafka client does.
+func (e *env) registry(url string) (*sr.Client, error) {
+	c, err := e.client()
+	if err != nil {
+		return nil, err
 	}
 	urls := splitList(cmp.Or(url, e.getenv("BARNABAS_REGISTRY")))
 	if len(urls) == 0 {
 		if err := e.asking(func(ctx context.Context, a *admin) error { urls, err = a.registries(ctx, c.Protocol.TLS()); return err }); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("barnabas")}
@@ -231,14 +243,28 @@ func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) err
 	if c.User != "" {
 		opts = append(opts, sr.BasicAuth(c.User, c.Password))
 	}
+	if c.Mechanism != nil && c.Mechanism.Name() == "OAUTHBEARER" {
+		opts = append(opts, sr.PreReq(func(r *http.Request) error { return addToken(r, c.Mechanism) }))
+	}
 	registry, err := sr.NewClient(opts...)
 	if err != nil {
-		return &failure{what: "cannot use the registry", why: err.Error()}
+		return nil, &failure{what: "cannot use the registry", why: err.Error()}
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, e.timeout)
-	defer cancel()
-	return f(ctx, registry)
+	return registry, nil
 }
+
+// addToken gives a request the access token with which the mechanism OAUTHBEARER would log in now.
+func addToken(r *http.Request, mechanism sasl.Mechanism) error {
+	_, first, err := mechanism.Authenticate(r.Context(), r.URL.Host)
+	for pair := range strings.SplitSeq(string(first), "\x01") { // RFC 7628
+		if header, ok := strings.CutPrefix(pair, "auth="); ok {
+			r.Header.Set("Authorization", header)
+		}
+	}
+	return err
+}
+
+var errNoRegistry = &failure{what: "the cluster has no schema registry", why: "no broker has barnabas.http.listeners for this client", do: "--registry or BARNABAS_REGISTRY names another one."}
 
 // registries returns the URLs of the cluster's own registry, from the settings of the brokers. A client that uses TLS sends its password nowhere without.
 func (a *admin) registries(ctx context.Context, encrypted bool) (urls []string, err error) {
@@ -276,7 +302,7 @@ func (a *admin) registries(ctx context.Context, encrypted bool) (urls []string, 
 		}
 	}
 	if len(urls) == 0 {
-		return nil, &failure{what: "the cluster has no schema registry", why: "no broker has " + key + " for this client", do: "--registry or BARNABAS_REGISTRY names another one."}
+		return nil, errNoRegistry
 	}
 	return urls, nil
 }

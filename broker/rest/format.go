@@ -1,0 +1,89 @@
+package rest
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"mime"
+	"net/http"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// format is how keys and values are written in JSON.
+type format string
+
+const (
+	formatBinary     format = "binary" // base 64
+	formatJSON       format = "json"
+	formatAvro       format = "avro"
+	formatJSONSchema format = "jsonschema"
+	formatProtobuf   format = "protobuf"
+)
+
+const formatNames = "binary, json, avro, jsonschema or protobuf"
+
+func (f format) hasSchemas() bool { _, ok := schemaTypes[f]; return ok }
+
+func (f format) isKnown() bool { return f == formatBinary || f == formatJSON || f.hasSchemas() }
+
+// formatOf reads the format of a content type such as application/vnd.kafka.json.v2+json.
+func formatOf(contentType string) (format, error) {
+	name, _, err := mime.ParseMediaType(contentType)
+	rest, isKafkas := strings.CutPrefix(name, "application/vnd.kafka.")
+	kind, _, _ := strings.Cut(rest, ".")
+	switch {
+	case err != nil:
+	case isKafkas && format(kind).isKnown():
+		return format(kind), nil
+	case isKafkas && (kind == "v2+json" || kind == "v2"), name == "application/json", name == "application/octet-stream":
+		return formatBinary, nil
+	}
+	return "", errorf(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)
+}
+
+func isNull(text json.RawMessage) bool { return len(text) == 0 || string(text) == "null" }
+
+// decode returns the bytes of a key or value, in a format without schemas. text is valid JSON, which decode may change. null
+// is none.
+func (f format) decode(text json.RawMessage) ([]byte, error) {
+	has := func(c byte) bool { return bytes.IndexByte(text, c) >= 0 }
+	switch {
+	case isNull(text):
+		return nil, nil
+	case f == formatJSON && (text[0] == '"' || !has(' ') && !has('\n') && !has('\t') && !has('\r')):
+		return text, nil
+	case f == formatJSON:
+		compact := jsontext.Value(text)
+		err := compact.Compact()
+		return compact, err
+	case text[0] != '"':
+		return nil, errors.New("in the format binary, keys and values are strings in base 64")
+	}
+	encoded, err := []byte(text[1:len(text)-1]), error(nil)
+	if has('\\') {
+		encoded, err = jsontext.AppendUnquote(nil, text)
+	}
+	b, err2 := base64.StdEncoding.AppendDecode([]byte{}, encoded)
+	if err != nil || err2 != nil {
+		return nil, errors.New("the key or the value is not in base 64")
+	}
+	return b, nil
+}
+
+// encode returns a key or a value in JSON. s is needed only for a format with schemas.
+func (f format) encode(b []byte, s *schemas) (json.RawMessage, error) {
+	switch {
+	case b == nil:
+		return json.RawMessage("null"), nil
+	case f.hasSchemas():
+		return s.decode(b)
+	case f == formatBinary:
+		return json.Marshal(b) // a string in base 64
+	case !json.Valid(b):
+		return nil, errorf(codeConversion, "it is not JSON")
+	}
+	return b, nil
+}

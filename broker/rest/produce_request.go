@@ -1,0 +1,145 @@
+package rest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// maxRecords bounds the records of a request of v2. An empty one has three bytes in the request, and takes some hundred.
+const maxRecords = 50_000
+
+// produceRequest is a request of v2.
+type produceRequest struct {
+	records                []recordToWrite
+	keySchema, valueSchema schemaChoice
+}
+
+// recordToWrite is a record of such a request. Key and value are valid JSON, or nil.
+type recordToWrite struct {
+	key, value json.RawMessage
+	partition  *int32
+	timestamp  *int64
+}
+
+// requestReader reads a body in one pass, and copies no keys and values. Package encoding/json would go through each of
+// them three times, which took most of the time of a request.
+type requestReader struct {
+	*jsontext.Decoder
+	body []byte
+}
+
+// readProduceRequest reads the body of a request of v2.
+func (c *call) readProduceRequest() (req produceRequest, err error) {
+	// The length is only what the client says, so a silent client must not get much memory for it.
+	body := bytes.NewBuffer(make([]byte, 0, min(max(c.ContentLength, 0), 256<<10)+bytes.MinRead))
+	if _, err := body.ReadFrom(http.MaxBytesReader(c.w, c.Body, maxBodyBytes)); err != nil || body.Len() == 0 {
+		return req, bodyError(err)
+	}
+	r := requestReader{body: body.Bytes()}
+	r.Decoder = jsontext.NewDecoder(body, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	err = r.object(func(name string) error {
+		switch name {
+		case "records":
+			return r.records(&req.records)
+		case "key_schema":
+			return r.into(&req.keySchema.Text)
+		case "key_schema_id":
+			return r.into(&req.keySchema.ID)
+		case "value_schema":
+			return r.into(&req.valueSchema.Text)
+		case "value_schema_id":
+			return r.into(&req.valueSchema.ID)
+		}
+		return r.SkipValue()
+	})
+	if err == nil {
+		if _, end := r.ReadToken(); end != io.EOF {
+			err = errors.New("there is more after the JSON object")
+		}
+	}
+	return req, bodyError(err)
+}
+
+func (r requestReader) expect(kind jsontext.Kind) error {
+	token, err := r.ReadToken()
+	if err == nil && token.Kind() != kind {
+		err = fmt.Errorf("%v is expected before byte %d", kind, r.InputOffset())
+	}
+	return err
+}
+
+// object calls member for each name of an object. member reads the value.
+func (r requestReader) object(member func(name string) error) error {
+	if err := r.expect('{'); err != nil {
+		return err
+	}
+	for r.PeekKind() == '"' {
+		name, err := r.ReadToken()
+		if err != nil {
+			return err
+		}
+		if err := member(name.String()); err != nil {
+			return err
+		}
+	}
+	return r.expect('}')
+}
+
+// value returns the next value as a part of the body.
+func (r requestReader) value() (json.RawMessage, error) {
+	v, err := r.ReadValue()
+	if err != nil {
+		return nil, err
+	}
+	end := int(r.InputOffset())
+	return r.body[end-len(v) : end : end], nil
+}
+
+func (r requestReader) into(target any) error {
+	v, err := r.value()
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(v, target)
+}
+
+func (r requestReader) records(list *[]recordToWrite) error {
+	if r.PeekKind() == 'n' {
+		return r.SkipValue()
+	}
+	if err := r.expect('['); err != nil {
+		return err
+	}
+	for r.PeekKind() == '{' {
+		if len(*list) == maxRecords {
+			return errorf(http.StatusRequestEntityTooLarge, "The request has more than %d records", maxRecords)
+		}
+		*list = append(*list, recordToWrite{})
+		record := &(*list)[len(*list)-1]
+		err := r.object(func(name string) (err error) {
+			switch name {
+			case "key":
+				record.key, err = r.value()
+			case "value":
+				record.value, err = r.value()
+			case "partition":
+				err = r.into(&record.partition)
+			case "timestamp":
+				err = r.into(&record.timestamp)
+			default: // such as headers, which must not get lost
+				err = errorf(codeUnprocessable, "Record %d: v2 has no field %.100q", len(*list), name)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return r.expect(']')
+}

@@ -1,0 +1,159 @@
+package rest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+)
+
+const (
+	// One key or value with a schema can take some ten megabytes and milliseconds to convert. So only a few are converted at
+	// a time, and client addresses take turns.
+	maxConverting = 4
+	maxWaiting    = 64 // of one address; more than it can have requests
+
+	// maxConvertedBytes bounds the keys and values of one request after their conversion: defaults can make them longer.
+	maxConvertedBytes = 2 * maxBodyBytes
+	// maxChoices bounds the schemas that one request keeps.
+	maxChoices = 4
+)
+
+// schemaTypes has the formats with schemas.
+var schemaTypes = map[format]sr.SchemaType{formatAvro: sr.TypeAvro, formatJSONSchema: sr.TypeJSON, formatProtobuf: sr.TypeProtobuf}
+
+// schemaChoice is how a request names the schema of keys or of values: by its text, which is then registered, by its id, or
+// as a version of the subject.
+type schemaChoice struct {
+	Subject string `json:"subject"`
+	Text    string `json:"schema"`
+	ID      int    `json:"schema_id"`
+	Version int    `json:"schema_version"` // 0 is the latest
+
+	format format // "" for any
+}
+
+// schemas is what one request uses of the schema registry, with the rights of its caller.
+type schemas struct {
+	c         *call
+	registry  *sr.Client
+	codecs    *serde.Schemas
+	chosen    map[schemaChoice]chosen
+	converted int // bytes
+}
+
+type chosen struct {
+	codec *serde.Codec
+	err   error
+}
+
+func (c *call) schemas() (*schemas, error) {
+	registry, err := c.h.opts.Registry(c.who)
+	if err != nil {
+		return nil, err
+	}
+	return &schemas{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosen{}}, nil
+}
+
+// codec returns the codec of a schema. The choice has a subject.
+func (s *schemas) codec(choice schemaChoice) (*serde.Codec, error) {
+	found, ok := s.chosen[choice]
+	if !ok {
+		if len(s.chosen) == maxChoices {
+			clear(s.chosen)
+		}
+		found.codec, found.err = s.choose(choice)
+		found.err = s.public(found.err)
+		s.chosen[choice] = found
+	}
+	return found.codec, found.err
+}
+
+func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
+	ctx, id := s.c.Context(), choice.ID
+	kind, hasType := schemaTypes[choice.format]
+	switch {
+	case id != 0:
+	case choice.Text != "" && !hasType:
+		return nil, errorf(codeUnprocessable, "A schema needs the type AVRO, JSONSCHEMA or PROTOBUF")
+	case choice.Text != "":
+		id, err = s.registry.RegisterSchema(ctx, choice.Subject, sr.Schema{Schema: choice.Text, Type: kind}, -1, -1)
+	default:
+		var version sr.SubjectSchema
+		version, err = s.registry.SchemaByVersion(ctx, choice.Subject, cmp.Or(choice.Version, -1))
+		id = version.ID
+	}
+	if err != nil {
+		return nil, err
+	}
+	if codec, err = s.codecs.Codec(ctx, id); err == nil && hasType && codec.Type != kind {
+		return nil, errorf(codeInvalidSchema, "The schema %d has the type %s, which is not that of the format %s", id, codec.Type, choice.format)
+	}
+	return codec, err
+}
+
+// public returns an error of the registry with a code of this API.
+func (s *schemas) public(err error) error {
+	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
+	_, isOwn := errors.AsType[*Error](err)
+	switch {
+	case err == nil || isOwn:
+		return err
+	case s.c.Context().Err() != nil:
+		return s.c.Context().Err()
+	case !isRefusal:
+		return errorf(codeInvalidSchema, "%.1000s", err)
+	case refusal.StatusCode == http.StatusForbidden:
+		return errorf(codeForbidden, "%s", refusal.Message)
+	case refusal.StatusCode == http.StatusNotFound:
+		return errorf(codeSchemaNotFound, "%s", refusal.Message)
+	case refusal.StatusCode >= http.StatusInternalServerError:
+		return errorf(codeKafkaRetriable, "%s", refusal.Message)
+	}
+	return errorf(codeInvalidSchema, "%s", refusal.Message)
+}
+
+// convert calls f when it is the caller's turn.
+func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
+	turns := s.c.h.converting
+	if !turns.Take(auth.Origin{Listener: s.c.who.Listener, Address: s.c.who.Host}) {
+		return nil, errorf(http.StatusServiceUnavailable, "Too many requests of this address wait for records to be converted")
+	}
+	defer turns.Give()
+	if err := s.c.Context().Err(); err != nil {
+		return nil, err
+	}
+	converted, err := f()
+	if err != nil {
+		return nil, errorf(codeConversion, "%.1000s", err)
+	}
+	return converted, nil
+}
+
+// encode returns the bytes of a key or a value that is not null.
+func (s *schemas) encode(codec *serde.Codec, text json.RawMessage) ([]byte, error) {
+	if s.converted > maxConvertedBytes {
+		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes with their schemas", maxConvertedBytes)
+	}
+	data, err := s.convert(func() ([]byte, error) { return codec.Encode(text, "") })
+	s.converted += len(data)
+	return data, err
+}
+
+// decode is the reverse of encode, for a format with schemas. A consumer reads the schema that the data names, of whatever type.
+func (s *schemas) decode(data []byte) (json.RawMessage, error) {
+	id, ok := serde.ID(data)
+	if !ok {
+		return nil, errorf(codeConversion, "%v", serde.ErrNoSchema)
+	}
+	codec, err := s.codecs.Codec(s.c.Context(), id)
+	if err != nil {
+		return nil, s.public(err)
+	}
+	return s.convert(func() ([]byte, error) { return codec.Decode(data, serde.MaxBytes) })
+}

@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+)
+
+// schemaReader turns the keys and values of consume into JSON if they name a schema. Other binary data can look like that, so
+// what cannot be read stays as it is. The registry is looked for when the first record needs it.
+type schemaReader struct {
+	e        *env
+	url      string // of --registry or BARNABAS_REGISTRY
+	schemas  *serde.Schemas
+	isAbsent bool // the cluster's registry cannot be used
+	warned   bool
+}
+
+// decode returns the JSON of a key or a value and the id of its schema; nil if it stays as it is. It fails only if a registry
+// that the user has named cannot be used.
+func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int, error) {
+	id, ok := serde.ID(data)
+	if !ok || s.isAbsent {
+		return nil, 0, nil
+	}
+	if s.schemas == nil {
+		registry, err := s.e.registry(s.url)
+		if err != nil && s.url != "" {
+			return nil, 0, err
+		}
+		if s.isAbsent = err != nil; s.isAbsent {
+			if !errors.Is(err, errNoRegistry) {
+				s.warn(r, errors.New("the cluster's registry cannot be found; --registry names it"))
+			}
+			return nil, 0, nil
+		}
+		s.schemas = serde.NewSchemas(registry)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.e.ctx), s.e.timeout)
+	defer cancel()
+	text, _, err := s.schemas.Decode(ctx, data, serde.MaxBytes)
+	if err == nil {
+		return text, id, nil
+	}
+	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
+	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500) {
+		if s.url != "" {
+			return nil, 0, failed(err, "cannot read schema %d", id)
+		}
+		s.isAbsent = true
+	}
+	s.warn(r, err)
+	return nil, 0, nil
+}
+
+func (s *schemaReader) warn(r *kgo.Record, err error) {
+	if !s.warned {
+		fmt.Fprintf(s.e.stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, printable(err.Error()))
+	}
+	s.warned = true
+}
+
+// around returns a function like write that shows keys and values with schemas as JSON. With -o json they are added to the
+// bytes, so that produce --json still writes the same record.
+func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
+	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
+		var j recordJSON
+		if showsKeys {
+			j.KeyJSON, j.KeySchema, err = s.decode(r, r.Key)
+		}
+		if err == nil {
+			j.ValueJSON, j.ValueSchema, err = s.decode(r, r.Value)
+		}
+		switch {
+		case err != nil:
+			return b, err
+		case j.KeyJSON == nil && j.ValueJSON == nil:
+			return write(b, r)
+		case s.e.output == "json":
+			all := newRecordJSON(r)
+			all.KeyJSON, all.KeySchema, all.ValueJSON, all.ValueSchema = j.KeyJSON, j.KeySchema, j.ValueJSON, j.ValueSchema
+			line, err := json.Marshal(all)
+			return append(append(b, line...), '\n'), err
+		}
+		shown := *r
+		if j.KeyJSON != nil {
+			shown.Key = j.KeyJSON
+		}
+		if j.ValueJSON != nil {
+			shown.Value = j.ValueJSON
+		}
+		return write(b, &shown)
+	}
+}
+
+// schemaWriter turns the keys and values of produce from JSON into the formats of their schemas. The zero value changes nothing.
+type schemaWriter struct {
+	url                    string
+	keySchema, valueSchema string // as the flags name them
+	message                string // of Protobuf, for values
+
+	keys, values *serde.Codec // nil without a schema
+}
+
+func (w *schemaWriter) flags(f *flagSet) {
+	f.string(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "values are JSON, and are written with this schema; latest is that of TOPIC-value")
+	f.string(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "the same for keys; latest is that of TOPIC-key")
+	f.string(&w.message, "message", 0, "NAME", "the message of a Protobuf schema that values are; default: the first")
+	registryFlag(f, &w.url)
+}
+
+// open gets the schemas that the flags name.
+func (w *schemaWriter) open(e *env, topic string) error {
+	if w.valueSchema == "" && w.message != "" || w.valueSchema == "" && w.keySchema == "" && w.url != "" {
+		return badUsage("--message and --registry need a schema: --value-schema latest, for example")
+	}
+	if w.valueSchema == "" && w.keySchema == "" {
+		return nil
+	}
+	return e.schemas(w.url, func(ctx context.Context, registry *sr.Client) error {
+		codecOf := func(name, subject string) (*serde.Codec, error) {
+			switch name {
+			case "":
+				return nil, nil
+			case "latest":
+				name = subject
+			}
+			found, err := findSchema(ctx, registry, name)
+			if err != nil {
+				return nil, err
+			}
+			codec, err := serde.NewSchemas(registry).Codec(ctx, found.ID)
+			return codec, failed(err, "cannot use the schema of %s", name)
+		}
+		var err1, err2 error
+		w.keys, err1 = codecOf(w.keySchema, topic+"-key")
+		w.values, err2 = codecOf(w.valueSchema, topic+"-value")
+		return cmp.Or(err1, err2)
+	})
+}
+
+// encode replaces the JSON in a record.
+func (w *schemaWriter) encode(r *kgo.Record) (err error) {
+	if w.keys != nil && r.Key != nil {
+		if r.Key, err = w.keys.Encode(r.Key, ""); err != nil {
+			return fmt.Errorf("the key does not fit the schema %d: %w", w.keys.ID, err)
+		}
+	}
+	if w.values != nil && r.Value != nil {
+		if r.Value, err = w.values.Encode(r.Value, w.message); err != nil {
+			return fmt.Errorf("the value does not fit the schema %d: %w", w.values.ID, err)
+		}
+	}
+	return nil
+}
+
+// takeJSON gives a record the keyJson and the valueJson of a line, for the parts that have a schema.
+func (w *schemaWriter) takeJSON(r *kgo.Record, j *recordJSON) error {
+	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
+		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")
+	}
+	if w.keys != nil && j.KeyJSON != nil {
+		r.Key = j.KeyJSON
+	}
+	if w.values != nil && j.ValueJSON != nil {
+		r.Value = j.ValueJSON
+	}
+	return nil
+}
