@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/cluster"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
@@ -54,6 +55,8 @@ type Options struct {
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *server.Request, handle func(*server.Request))
+	// Clock is for tests, which move it. Logs must have the same time.
+	Clock *clock.Clock
 	// ScramPepper is the secret from which the salts of unknown SCRAM users are computed if delegation.token.secret.key is
 	// not set. It should stay the same over restarts. The default is random.
 	ScramPepper auth.Secret
@@ -115,7 +118,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.processor.begin()
 	b.Context = &request.Context{
 		NodeID: opts.NodeID, Logger: opts.Loggers.Logger("broker", opts.Logger.Handler()), Metadata: opts.Store, Config: b.live.Load,
-		Quotas: newQuotas(opts.Config.Broker().Quota), Access: opts.Authorizer,
+		Quotas: newQuotas(opts.Config.Broker().Quota), Access: opts.Authorizer, Clock: opts.Clock,
 	}
 	b.ACLs, _ = opts.Authorizer.(*acl.StandardAuthorizer)
 	b.Refusals.Every, b.Refusals.Most = 10*time.Second, 1024
@@ -160,7 +163,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	b.ByProof = b.secret != nil
 	b.security = security.New(security.Options{NodeID: opts.NodeID, Config: opts.Config, Store: opts.Store, Logger: b.Logger,
-		ScramPepper: opts.ScramPepper, APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max})
+		Clock: opts.Clock, ScramPepper: opts.ScramPepper, APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max})
 	b.node = node.New(b.Context, node.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Features: SupportedFeatures(),
 		Endpoints: b.endpoints, Ready: b.Ready})
 	b.admin = cluster.New(b.Context, cluster.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
@@ -194,7 +197,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.shares = share.New(b.Context, share.Options{PruneInterval: opts.Config.Broker().ShareState.PruneInterval, Logger: opts.Loggers.Logger("share", opts.Logger.Handler()),
 		Peers: b.peers, Offsets: b.offsets, SessionMemory: b.Sockets.Memory.Limit(), EnsureTopic: b.admin.EnsureTopic})
 	b.groups = group.New(group.Options{Config: b.groupConfig(), Storage: internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic}, Shares: b.shares.States(),
-		Logger: opts.Loggers.Logger("group", opts.Logger.Handler())})
+		Clock: opts.Clock, Logger: opts.Loggers.Logger("group", opts.Logger.Handler())})
 	b.shares.Start(b.groups)
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{Config: transactionConfig(opts.Config.Broker()), Logger: opts.Loggers.Logger("txn", opts.Logger.Handler()),

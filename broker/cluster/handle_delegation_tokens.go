@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
@@ -81,7 +80,7 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 	if req.MaxLifetimeMillis > 0 {
 		lifetime = min(lifetime, req.MaxLifetimeMillis)
 	}
-	now := time.Now().UnixMilli()
+	now := h.Clock.Now().UnixMilli()
 	t := metadata.DelegationToken{ID: auth.NewDelegationTokenID(), Owner: owner.String(), Requester: requester.String(), Renewers: renewers,
 		IssueTimestampMs: now, MaxTimestampMs: addMs(now, lifetime)}
 	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMs(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
@@ -154,7 +153,7 @@ func (h *Handlers) HandleRenewDelegationToken(r *server.Request) {
 		r.Reply(resp)
 		return
 	}
-	now := time.Now().UnixMilli()
+	now := h.Clock.Now().UnixMilli()
 	t, err := h.ownToken(r, req.HMAC)
 	if t != nil && security.TokenExpired(t, now) {
 		err = protocol.ErrDelegationTokenExpired
@@ -180,7 +179,7 @@ func (h *Handlers) HandleExpireDelegationToken(r *server.Request) {
 		r.Reply(resp)
 		return
 	}
-	now := time.Now().UnixMilli()
+	now := h.Clock.Now().UnixMilli()
 	t, err := h.ownToken(r, req.HMAC)
 	switch {
 	case err != nil:

@@ -10,10 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a [Runtime]. All but Codec and Timeout are required.
+// Options of a [Runtime]. All but Codec, Timeout and Clock are required.
 type Options[M Machine[W], W Write] struct {
 	Topic   string
 	Keys    string // what the keys are, for the log: "groups"
@@ -22,6 +23,7 @@ type Options[M Machine[W], W Write] struct {
 	New     func(*Partition[M, W]) M // returns an empty machine
 	Codec   protocol.Codec           // of the records
 	Timeout time.Duration            // longest wait for the replication of a batch; 0: as long as this broker leads the partition
+	Clock   *clock.Clock             // of periodic events
 }
 
 // Runtime has the partitions of an internal topic that this broker coordinates. Lock order: Runtime.mu, then Partition.mu.
@@ -93,6 +95,12 @@ func (r *Runtime[M, W]) Go(f func(ctx context.Context)) bool {
 
 // Every sends an event to all partitions again and again.
 func (r *Runtime[M, W]) Every(interval time.Duration, event any) {
+	send := func() {
+		for _, p := range r.Partitions() {
+			p.Do(event)
+		}
+	}
+	context.AfterFunc(r.ctx, r.opts.Clock.OnAdvance(interval, send))
 	r.Go(func(ctx context.Context) {
 		ticker := time.NewTicker(interval)
 		defer ticker.Stop()
@@ -102,10 +110,17 @@ func (r *Runtime[M, W]) Every(interval time.Duration, event any) {
 			case <-ctx.Done():
 				return
 			}
-			for _, p := range r.Partitions() {
-				p.Do(event)
-			}
+			send()
 		}
+	})
+}
+
+// Idle reports whether all partitions are loaded and have written all that their machines wanted written. Tests wait for it.
+func (r *Runtime[M, W]) Idle() bool {
+	return !slices.ContainsFunc(r.Partitions(), func(p *Partition[M, W]) bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.status == loading || p.working || p.appending || len(p.queue)+len(p.effects) > 0
 	})
 }
 

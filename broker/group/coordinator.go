@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -49,6 +50,7 @@ type Coordinator struct {
 	// Constant after New.
 	cfg    Config
 	shares ShareStates
+	clock  *clock.Clock
 	start  time.Time // of the monotonic clock
 
 	deleted  deletedTopics
@@ -66,16 +68,16 @@ func New(opts Options) *Coordinator {
 	if opts.Shares == nil {
 		opts.Shares = noShareStates{}
 	}
-	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, start: time.Now()}
+	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic, Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
-		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout})
+		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock})
 	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireEvent{})
 	return c
 }
 
 // now returns the time on both clocks.
 func (c *Coordinator) now() instant {
-	now := time.Now()
+	now := c.clock.Now()
 	return instant{monotonicMs: now.Sub(c.start).Milliseconds() + 1, wallMs: now.UnixMilli()}
 }
 

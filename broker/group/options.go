@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -84,6 +85,7 @@ type Options struct {
 	Storage coordinator.Storage // __consumer_offsets; required
 	Shares  ShareStates         // required for share groups
 	Logger  *slog.Logger        // discards
+	Clock   *clock.Clock        // the system's
 }
 
 // Kafka's defaults.

@@ -3,7 +3,6 @@ package group
 import (
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -105,7 +104,7 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = req.Version
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
-	now, expireMs := time.Now().UnixMilli(), int64(-1)
+	now, expireMs := c.clock.Now().UnixMilli(), int64(-1)
 	if req.Version >= 2 && req.Version <= 4 && req.RetentionTimeMillis >= 0 {
 		expireMs = addSaturating(now, req.RetentionTimeMillis)
 	}
@@ -157,7 +156,7 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	resp.Version = req.Version
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
-	now := time.Now().UnixMilli()
+	now := c.clock.Now().UnixMilli()
 	var list offsetSlots
 	for t := range req.Topics {
 		asked, out := &req.Topics[t], &resp.Topics[t]

@@ -58,7 +58,7 @@ func (s *shard) act(out actions) machineActions {
 	}
 	p := s.partition // the timers must not keep the core in memory
 	for _, w := range out.wakes {
-		time.AfterFunc(time.Duration(w.atMs-s.core.now.monotonicMs)*time.Millisecond, func() { p.Do(tickEvent(w)) })
+		s.coordinator.clock.AfterFunc(time.Duration(w.atMs-s.core.now.monotonicMs)*time.Millisecond, func() { p.Do(tickEvent(w)) })
 	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
 	for _, w := range out.shareWork {

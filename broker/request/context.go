@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/server"
@@ -19,6 +20,7 @@ type Context struct {
 	NodeID   int32
 	Done     context.Context // ends when the broker stops
 	Logger   *slog.Logger
+	Clock    *clock.Clock // by which sessions, transactions and tokens expire; nil except in tests
 	Metadata metadata.Store
 	Config   func() *config.Config // the settings in force, with dynamic ones
 	Replicas *replication.Manager

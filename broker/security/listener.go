@@ -146,7 +146,7 @@ func (m *Manager) gateOptions(ctx context.Context, c *config.Config, l config.Li
 	}
 	enabled, _ := c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
 	g := &auth.GateOptions{MaxReceiveBytes: int(c.Broker().Network.SaslServerMaxReceiveSize),
-		APIVersionsMax: m.opts.APIVersionsMax, Now: time.Now}
+		APIVersionsMax: m.opts.APIVersionsMax, Now: m.opts.Clock.Now}
 	reauth := map[string]time.Duration{}
 	for _, name := range config.SplitCSV(enabled) {
 		live := &liveMechanism{manager: m, listener: l.Name, name: name}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -30,6 +31,7 @@ type Options struct {
 	Config *config.Config // in force at start
 	Store  Store
 	Logger *slog.Logger
+	Clock  *clock.Clock // by which tokens and SASL sessions expire; the system's
 	// ScramPepper is the secret from which salts for unknown SCRAM users are derived, unless there is a
 	// delegation.token.secret.key. If it is empty, New makes a random one.
 	ScramPepper auth.Secret
@@ -81,6 +83,7 @@ func (m *Manager) Start() {
 		}
 	}
 	if m.tokens.Enabled() {
+		context.AfterFunc(m.ctx, m.opts.Clock.OnAdvance(m.tokens.checkInterval, func() { m.RemoveExpiredTokens(m.ctx, m.opts.Clock.Now()) }))
 		m.wg.Go(m.sweepTokens)
 	}
 }

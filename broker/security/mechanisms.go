@@ -52,7 +52,7 @@ func (m *Manager) mechanism(c *config.Config, listener, name string, file config
 		if name == auth.MechanismScramSHA512 {
 			hash, number = auth.ScramSHA512, metadata.ScramSHA512
 		}
-		o := auth.ScramOptions{Hash: hash, Pepper: m.scramPepper, Iterations: func() int32 { return m.scramIterations.of(m.opts.Store.Image(), number) }, Credential: func(user string) (auth.ScramCredential, bool) {
+		o := auth.ScramOptions{Hash: hash, Pepper: m.scramPepper, Now: m.opts.Clock.Now, Iterations: func() int32 { return m.scramIterations.of(m.opts.Store.Image(), number) }, Credential: func(user string) (auth.ScramCredential, bool) {
 			c := m.opts.Store.Image().ScramCredential(user, number)
 			if c == nil {
 				return auth.ScramCredential{}, false

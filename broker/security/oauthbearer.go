@@ -44,7 +44,7 @@ func (m *Manager) bearer(c *config.Config, listener, class string, file config.J
 		return madeMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
 	}
 	o := bearer.Options{Issuer: text("expected.issuer"), Audience: config.SplitCSV(text("expected.audience")),
-		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name")}
+		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name"), Now: m.opts.Clock.Now}
 	unverified := func(claim string) bool { return strings.EqualFold(text("allow.unverified."+claim), "true") }
 	o.AnyIssuer, o.AnyAudience = unverified("issuer"), unverified("audience")
 	if len(o.Audience) == 0 && !o.AnyAudience {
@@ -89,7 +89,7 @@ func (m *Manager) unsecuredBearer(listener string, options map[string]string) (m
 		}
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"],
-		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond}
+		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
 	m.logger.Warn("OAUTHBEARER takes tokens that nobody signed: anybody can be anybody", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
 	return madeMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
 }

@@ -145,8 +145,8 @@ func (m *Manager) sweepTokens() {
 		select {
 		case <-m.ctx.Done():
 			return
-		case now := <-tick.C:
-			m.RemoveExpiredTokens(m.ctx, now)
+		case <-tick.C:
+			m.RemoveExpiredTokens(m.ctx, m.opts.Clock.Now())
 		}
 	}
 }

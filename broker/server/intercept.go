@@ -46,3 +46,18 @@ func (r *Request) Delay(d time.Duration) bool {
 	r.Conn.Mute(d)
 	return r.Conn.waitMuted() == nil
 }
+
+// SendPart sends bytes ahead of the answer, which is still to be given. It reports whether they are on their way: they are
+// not while an earlier request of the connection has no answer, or if the connection is no longer open.
+func (r *Request) SendPart(part []byte) (sent, open bool) {
+	c := r.Conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if open = !c.closed && !c.out.hangUp; !open || c.head != r {
+		return false, open
+	}
+	c.held += len(part)
+	c.unsent += c.out.add(&Request{Conn: c, Encoded: part})
+	c.startWriterLocked()
+	return true, true
+}

@@ -230,7 +230,7 @@ func (w *deadLetterWriter) letters(d *locks.DeadLetters, batch []byte, h *protoc
 			next.first = r.Offset
 		}
 		next.last = r.Offset
-		return w.builder.Append(time.Now().UnixMilli(), key, value, headers...)
+		return w.builder.Append(w.p.h.Clock.Now().UnixMilli(), key, value, headers...)
 	})
 	if err == nil {
 		err = finish()

@@ -41,7 +41,7 @@ type Handlers struct {
 
 // New returns handlers with a coordinator that leads no partition yet. Start has to follow.
 func New(c *request.Context, opts Options) *Handlers {
-	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: time.Now()}
+	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: c.Clock.Now()}
 	h.shared = newSharedPartitions(h, opts.SessionMemory)
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger})

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/places"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -58,7 +59,7 @@ type sharedPartition struct {
 	waiting map[*shareFetch]struct{} // for records to be available again
 	unsaved []shareWrite             // what is to be stored next
 	storing bool                     // something is being stored
-	timer   *time.Timer              // for the end of the next lock
+	timer   clock.Timer              // for the end of the next lock
 	timerMs int64                    // when it is due; 0: not running
 }
 
@@ -197,7 +198,7 @@ func shareLimits(s *config.GroupSettings) locks.Limits {
 }
 
 // nowMs is the time that locks are measured in.
-func (h *Handlers) nowMs() int64 { return time.Since(h.started).Milliseconds() + 1 }
+func (h *Handlers) nowMs() int64 { return h.Clock.Now().Sub(h.started).Milliseconds() + 1 }
 
 // change calls f to change the core, and stores the Write that f returns. done, if not nil, is called when that is
 // stored, or with the error.
@@ -300,7 +301,7 @@ func (p *sharedPartition) armLocked() {
 	}
 	d := time.Duration(at-p.h.nowMs()) * time.Millisecond
 	if p.timerMs = at; p.timer == nil {
-		p.timer = time.AfterFunc(d, p.tick)
+		p.timer = p.h.Clock.AfterFunc(d, p.tick)
 	} else {
 		p.timer.Reset(d)
 	}

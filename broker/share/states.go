@@ -120,7 +120,7 @@ func (h *Handlers) shareResetOffset(groupID string, tp protocol.TopicPartition, 
 	case "earliest":
 		search.Timestamp = log.TimestampEarliest
 	case "by_duration":
-		search.Timestamp = time.Now().Add(-settings.ShareResetAge).UnixMilli()
+		search.Timestamp = h.Clock.Now().Add(-settings.ShareResetAge).UnixMilli()
 	}
 	h.offsets.Search(search)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 )
 
@@ -19,6 +20,7 @@ type Coordinator struct {
 	markers    MarkerWriter
 	producerID func(context.Context) (int64, error)
 	logger     *slog.Logger
+	clock      *clock.Clock
 
 	warnings coordinator.Limiter // about markers
 }
@@ -28,9 +30,13 @@ func New(opts Options) *Coordinator {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Coordinator{cfg: opts.Config.withDefaults(), markers: opts.Markers, producerID: opts.ProducerID, logger: opts.Logger}
-	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic, Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard})
+	c := &Coordinator{cfg: opts.Config.withDefaults(), markers: opts.Markers, producerID: opts.ProducerID, logger: opts.Logger, clock: opts.Clock}
+	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic, Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
+		Clock: opts.Clock})
 	c.Every(c.cfg.AbortTimedOutInterval, timeoutsEvent{})
 	c.Every(c.cfg.RemoveExpiredInterval, expireEvent{})
 	return c
 }
+
+// TimeOut begins to abort the open transaction of a transactional id, as if its timeout had passed. It is for tests.
+func (c *Coordinator) TimeOut(id string) { c.Do(id, timeOutEvent{id: id}) }

@@ -118,6 +118,8 @@ type (
 	retryEvent struct{}
 	// timeoutsEvent looks for transactions that are open for too long.
 	timeoutsEvent struct{}
+	// timeOutEvent treats one transaction as open for too long.
+	timeOutEvent struct{ id string }
 	// expireEvent removes the transactional ids that have not been used for a long time.
 	expireEvent struct{}
 	// loadedEvent completes the transactions that an earlier coordinator had decided but not completed.
@@ -154,6 +156,10 @@ func (c *core) handle(event any) {
 		c.retry()
 	case timeoutsEvent:
 		c.timeouts()
+	case timeOutEvent:
+		if t := c.get(e.id); t != nil {
+			c.timeOut(t)
+		}
 	case expireEvent:
 		c.expire()
 	case loadedEvent:

@@ -244,9 +244,16 @@ func (c *core) complete(t *transaction) {
 func (c *core) timeouts() {
 	for _, t := range c.transactions {
 		c.endDeferred(t)
-		if t.state == Ongoing && !t.writing && c.nowMs-t.startMs > int64(t.timeoutMs) {
-			c.fence(t, true, func(protocol.ErrorCode) {})
+		if c.nowMs-t.startMs > int64(t.timeoutMs) {
+			c.timeOut(t)
 		}
+	}
+}
+
+// timeOut aborts a transaction if it is open and nothing else is being decided for it.
+func (c *core) timeOut(t *transaction) {
+	if t.state == Ongoing && !t.writing {
+		c.fence(t, true, func(protocol.ErrorCode) {})
 	}
 }
 

@@ -3,7 +3,6 @@ package txn
 import (
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -485,7 +484,7 @@ func (h *Handlers) HandleListTransactions(r *server.Request) {
 			return
 		}
 	}
-	now := time.Now().UnixMilli()
+	now := h.Clock.Now().UnixMilli()
 	list, code := h.coordinator.List(func(d *Description) bool {
 		return (len(req.StateFilters) == 0 || states[d.State]) && (len(producers) == 0 || producers[d.Producer.ID]) &&
 			(r.Version < 1 || req.DurationFilterMillis < 0 || now-d.StartMs > req.DurationFilterMillis)

@@ -42,7 +42,7 @@ func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h.markers = peers.NewSender(opts.Peers, peers.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
 	h.verifications = peers.NewSender(opts.Peers, peers.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications})
 	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
-		ProducerID: h.ids.take, Logger: opts.Logger})
+		ProducerID: h.ids.take, Logger: opts.Logger, Clock: c.Clock})
 	return h
 }
 

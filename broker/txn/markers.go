@@ -44,7 +44,7 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	batch := protocol.AppendEndTxnBatch(nil, m.ProducerID, m.ProducerEpoch, time.Now().UnixMilli(),
+	batch := protocol.AppendEndTxnBatch(nil, m.ProducerID, m.ProducerEpoch, h.Clock.Now().UnixMilli(),
 		protocol.EndTxnMarker{Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch})
 	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce, Origin: log.OriginCoordinator, TransactionVersion: m.TransactionVersion}
 	internaltopic.AppendAndWait(p, batch, opts, func(err error) {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -43,6 +44,7 @@ type Options struct {
 	// ProducerID returns a producer id that has never been used. It may block.
 	ProducerID func(context.Context) (int64, error)
 	Logger     *slog.Logger // discards
+	Clock      *clock.Clock // the system's
 }
 
 // Marker says in a partition how a producer's transaction has ended.

@@ -38,7 +38,7 @@ func (s *shard) Step(event any) machineActions {
 	if _, ok := event.(retryEvent); ok {
 		s.retries = false
 	}
-	out := s.core.step(time.Now().UnixMilli(), event)
+	out := s.core.step(s.coordinator.clock.Now().UnixMilli(), event)
 	if out.retry && !s.retries {
 		s.retries = true
 		time.AfterFunc(markerRetryPause, func() { s.partition.Do(retryEvent{}) })

@@ -83,3 +83,28 @@ func (f *diskFile) Sync() error {
 	}
 	return platform.SyncData(f.File)
 }
+
+// unsyncedDisk is the file system for Options.NoSync.
+type unsyncedDisk struct{ disk }
+
+// Create implements types.VFS.
+func (d unsyncedDisk) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	return unsynced(d.disk.Create(dir, name, size))
+}
+
+// OpenWriter implements types.VFS.
+func (d unsyncedDisk) OpenWriter(dir, name string) (types.WritableFile, error) {
+	return unsynced(d.disk.OpenWriter(dir, name))
+}
+
+func unsynced(f types.WritableFile, err error) (types.WritableFile, error) {
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f.(*diskFile).File}, nil
+}
+
+type unsyncedFile struct{ *os.File }
+
+// Sync implements types.WritableFile.
+func (unsyncedFile) Sync() error { return nil }

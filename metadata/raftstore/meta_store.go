@@ -31,6 +31,8 @@ import (
 // A write that a crash cut short leaves the other file, the state before. raft-wal's own
 // choice, a bolt database, takes two fsyncs for each change and is left open by its Close.
 type metaStore struct {
+	noSync bool // see Options.NoSync
+
 	mu         sync.Mutex
 	files      [2]*os.File
 	end        *os.File // see noteEnd
@@ -93,6 +95,9 @@ func (s *metaStore) Load(dir string) (types.PersistentState, error) {
 		if segments, err := filepath.Glob(filepath.Join(dir, "*.wal")); err != nil || len(segments) > 0 {
 			return types.PersistentState{}, fmt.Errorf("%w: neither %s nor %s can be read", types.ErrCorrupt, metaNames[0], metaNames[1])
 		}
+	}
+	if s.noSync {
+		return s.content.State, nil
 	}
 	return s.content.State, platform.SyncDir(dir)
 }
@@ -217,8 +222,10 @@ func (s *metaStore) writeLocked(content metaContent) error {
 	if _, err := f.WriteAt(slices.Concat(head[:], payload, make([]byte, padding)), 0); err != nil {
 		return err
 	}
-	if err := platform.SyncData(f); err != nil {
-		return err
+	if !s.noSync {
+		if err := platform.SyncData(f); err != nil {
+			return err
+		}
 	}
 	s.content, s.generation = content, generation
 	return nil

@@ -67,6 +67,9 @@ type Options struct {
 	SegmentBytes int
 	// FS is where the log's files are; the disk.
 	FS types.VFS
+	// NoSync is for a broker of tests: the log and the state of Raft are written without waiting for the disk, and a power cut
+	// may damage them. The default of SegmentBytes is then 64 KiB, because a new file takes all its space at once.
+	NoSync bool
 
 	// Forming is called every ten seconds while this node waits for other controllers to begin a new cluster with, and has
 	// done so for FormingAfter (30 s). It may be nil.
@@ -86,11 +89,17 @@ func (o *Options) setDefaults() {
 	if o.SnapshotThreshold == 0 {
 		o.SnapshotThreshold = 4096
 	}
+	if o.SegmentBytes == 0 && o.NoSync {
+		o.SegmentBytes = 64 << 10
+	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = 4 << 20
 	}
 	if o.RebalanceInterval == 0 {
 		o.RebalanceInterval = 300 * time.Second
+	}
+	if o.FS == nil && o.NoSync {
+		o.FS = unsyncedDisk{newDisk()}
 	}
 	if o.FS == nil {
 		o.FS = newDisk()

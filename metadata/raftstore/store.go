@@ -139,7 +139,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		return err
 	}
 	logger := newRaftLogger(s.opts.Logger, &s.alone)
-	s.meta = &metaStore{}
+	s.meta = &metaStore{noSync: s.opts.NoSync}
 	s.log, err = wal.Open(s.opts.Dir, wal.WithMetaStore(s.meta), wal.WithSegmentSize(s.opts.SegmentBytes), wal.WithLogger(logger),
 		wal.WithSegmentFiler(segment.NewFiler(s.opts.Dir, s.opts.FS)))
 	if err != nil {

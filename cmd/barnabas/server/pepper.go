@@ -20,8 +20,9 @@ import (
 const pepperName = "scram-salts"
 
 // pepper returns the secret in the file of dir, and creates the file if it is missing. It replaces
-// a file of another size, which can only come from a manual change or a failing disk.
-func pepper(dir string) (auth.Secret, error) {
+// a file of another size, which can only come from a manual change or a failing disk. A new file is synced
+// if durable is true.
+func pepper(dir string, durable bool) (auth.Secret, error) {
 	path := filepath.Join(dir, pepperName)
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode().IsRegular() && info.Size() == sha512.Size {
@@ -40,10 +41,13 @@ func pepper(dir string) (auth.Secret, error) {
 		return auth.Secret{}, err
 	}
 	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	if durable {
+		err = errors.Join(err, f.Sync())
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(half, path)
 	}
-	if err == nil {
+	if err == nil && durable {
 		err = log.OS{}.SyncDir(dir)
 	}
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/loggers"
 	wire "github.com/barnabas-broker/barnabas/broker/server"
@@ -43,12 +44,18 @@ type Options struct {
 	Loggers *loggers.Registry
 	// Intercept gets the requests of a broker of tests, see [broker.Options].
 	Intercept func(r *wire.Request, handle func(*wire.Request))
+	// Clock is the time of a broker of tests, and FS the file system of its logs. Both are the system's if they are nil.
+	Clock *clock.Clock
+	FS    log.FS
+	// NoSync is for a broker of tests, whose data need not survive a power cut: the embedded store does not wait for the disk.
+	NoSync bool
 }
 
 // Server is a running broker with everything under it.
 type Server struct {
 	logger  *slog.Logger
 	forming func()
+	noSync  bool
 	logs    *log.Manager
 	store   store
 	broker  *broker.Broker
@@ -72,7 +79,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	}
 	named := func(name string) *slog.Logger { return opts.Loggers.Logger(name, opts.Logger.Handler()) }
 	c, b := opts.Config, opts.Config.Broker()
-	s := &Server{logger: opts.Logger, forming: opts.Forming, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
+	s := &Server{logger: opts.Logger, forming: opts.Forming, noSync: opts.NoSync, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
 	s.configure(c)
 	metadataDir := "" // of the embedded store
 	if b.ZooKeeper.Connect == "" {
@@ -106,7 +113,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	}
 	s.logs, err = log.OpenManager(ctx, log.ManagerOptions{
 		Dirs: b.LogDirs, NodeID: id, IdentifyLater: true, Config: c.Topic(nil), Logger: named("log"),
-		ProducerState: s.producerState, ZooKeeper: b.ZooKeeper.Connect != "",
+		ProducerState: s.producerState, ZooKeeper: b.ZooKeeper.Connect != "", FS: opts.FS, Now: opts.Clock.Now,
 		OnDirFailure: func(_ string, err error, left int) {
 			if left == 0 {
 				s.fail(fmt.Errorf("all log dirs have failed: %w", err))
@@ -168,7 +175,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if b.Metadata.NoBroker {
 		return s, nil
 	}
-	scramPepper, err := pepper(secretsDir)
+	scramPepper, err := pepper(secretsDir, !opts.NoSync)
 	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
 		opts.Logger.Warn("Cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
 	}
@@ -184,6 +191,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		ScramPepper: scramPepper,
 		OnServing:   func(b *broker.Broker) { running.Store(b) },
 		Intercept:   opts.Intercept,
+		Clock:       opts.Clock,
 	})
 	if err != nil {
 		return nil, err

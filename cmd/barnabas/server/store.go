@@ -71,6 +71,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
 		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
+		NoSync:            s.noSync,
 		Forming:           s.forming,
 		Logger:            logger,
 	}

@@ -1,0 +1,177 @@
+// Package clock is the time by which records, sessions, transactions and credentials expire. A test can move it.
+//
+// A server has a nil [Clock], which is the system's time and nothing else. Time limits among brokers, of requests and of
+// connections never use a Clock: a test that moves it by a week must not lose its cluster.
+package clock
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Clock runs like the system's clock, and is ahead of it by the sum of all calls of Advance. The zero value is ready for
+// use. All methods may be called from any goroutine, and all but Advance on a nil Clock.
+type Clock struct {
+	ahead     atomic.Int64 // nanoseconds; changed with mu held
+	advancing sync.Mutex   // one Advance at a time; before mu
+
+	mu     sync.Mutex // never held while a timer or a check runs
+	timers map[*timer]struct{}
+	checks []*check
+}
+
+// Now returns the time.
+func (c *Clock) Now() time.Time {
+	if c == nil {
+		return time.Now()
+	}
+	return time.Now().Add(time.Duration(c.ahead.Load()))
+}
+
+// Timer is a call that waits for its time. Its methods are those of [time.Timer].
+type Timer interface {
+	Reset(d time.Duration) bool
+	Stop() bool
+}
+
+// AfterFunc calls f when d has passed on this clock: in a goroutine of its own, or in the one that calls Advance.
+func (c *Clock) AfterFunc(d time.Duration, f func()) Timer {
+	if c == nil {
+		return time.AfterFunc(d, f)
+	}
+	t := &timer{clock: c, f: f}
+	t.Reset(d)
+	return t
+}
+
+// timer is a Timer of a clock that can be moved. It waits as long as it is in Clock.timers.
+type timer struct {
+	clock *Clock
+	f     func()
+
+	// Guarded by clock.mu.
+	at     time.Time
+	system *time.Timer
+}
+
+func (t *timer) Reset(d time.Duration) bool {
+	c := t.clock
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	waited := t.stopLocked()
+	if c.timers == nil {
+		c.timers = map[*timer]struct{}{}
+	}
+	c.timers[t] = struct{}{}
+	t.at, t.system = c.Now().Add(d), time.AfterFunc(d, t.fire)
+	return waited
+}
+
+func (t *timer) Stop() bool {
+	t.clock.mu.Lock()
+	defer t.clock.mu.Unlock()
+	return t.stopLocked()
+}
+
+func (t *timer) stopLocked() bool {
+	_, waits := t.clock.timers[t]
+	if waits {
+		delete(t.clock.timers, t)
+		t.system.Stop()
+	}
+	return waits
+}
+
+// fire calls the function, unless the timer has been stopped, set to a later time, or has called it already.
+func (t *timer) fire() {
+	t.clock.mu.Lock()
+	due := !t.at.After(t.clock.Now()) && t.stopLocked()
+	t.clock.mu.Unlock()
+	if due {
+		t.f()
+	}
+}
+
+// check is periodic work that looks for what has expired.
+type check struct {
+	interval time.Duration
+	f        func()
+	next     time.Duration // since the beginning of the Advance that is under way, which alone uses it
+}
+
+// OnAdvance names periodic work that the caller does every interval of the system's time. Advance does it too, for the
+// time that it skips, until stop is called. A call of f may still be under way when stop returns.
+func (c *Clock) OnAdvance(interval time.Duration, f func()) (stop func()) {
+	if c == nil {
+		return func() {}
+	}
+	added := &check{interval: max(interval, time.Millisecond), f: f}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.checks = append(c.checks, added)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.checks = slices.DeleteFunc(slices.Clone(c.checks), func(k *check) bool { return k == added })
+	}
+}
+
+// lateness bounds the work of a long Advance. The pause between two runs of a check is its interval, or this fraction of
+// the time skipped so far if that is longer. So a year takes some hundred runs, not millions.
+const lateness = 32
+
+// Advance moves the clock forward by d. It stops at each timer and each check on the way, in the order of their times,
+// runs it, and calls settle, which waits for the effects. At the end every check runs once more.
+func (c *Clock) Advance(d time.Duration, settle func()) {
+	c.advancing.Lock()
+	defer c.advancing.Unlock()
+	c.mu.Lock()
+	checks, began := c.checks, time.Duration(c.ahead.Load())
+	c.mu.Unlock()
+	for _, k := range checks {
+		k.next = min(k.interval, d)
+	}
+	for {
+		f := c.step(began, d, checks)
+		if f == nil {
+			return
+		}
+		f()
+		settle()
+	}
+}
+
+// step moves the clock to the next timer or check of an Advance and returns its function. If there is none, it moves the
+// clock to the end and returns nil. began is how far the clock was ahead before the Advance.
+func (c *Clock) step(began, d time.Duration, checks []*check) (f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	skipped := time.Duration(c.ahead.Load()) - began
+	now, next := c.Now(), d+1
+	for t := range c.timers {
+		if left := t.at.Sub(now); left < next-skipped {
+			next, f = skipped+left, t.fire
+		}
+	}
+	var first *check
+	for _, k := range checks {
+		if k.next < next {
+			next, first = k.next, k
+		}
+	}
+	if first != nil {
+		f, first.next = first.f, d+1
+		if next < d {
+			first.next = next + min(max(first.interval, next/lateness), d-next)
+		}
+	}
+	c.ahead.Store(int64(began + min(max(next, skipped), d)))
+	if f == nil {
+		for t := range c.timers {
+			t.system.Reset(t.at.Sub(c.Now()))
+		}
+	}
+	return f
+}

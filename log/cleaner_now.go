@@ -1,0 +1,65 @@
+package log
+
+import (
+	"context"
+	"errors"
+)
+
+// RunCompaction compacts all logs for which that is due, and returns when it is done. It is for tests that move the clock.
+// Their producers do not follow the clock, so RunCompaction first rolls the active segments that a record with the present
+// time would roll.
+func (m *Manager) RunCompaction(ctx context.Context) error {
+	if m.cleaner == nil {
+		return nil
+	}
+	var errs []error
+	logs := m.everyLog()
+	for _, l := range logs {
+		if l.config.Load().Compact && !l.IsFuture() && !l.isEmpty() {
+			errs = append(errs, l.rollIfOld())
+		}
+	}
+	// A pass takes one log. The bound is for logs that stay due, such as those to which producers write all the time.
+	for range 2*len(logs) + 1 {
+		m.cleaner.awaitPasses()
+		cleaned, err := m.cleaner.CleanOnce(ctx)
+		errs = append(errs, err)
+		if waited := m.cleaner.awaitPasses(); !cleaned && !waited {
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (l *Log) rollIfOld() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.Err() != nil || l.segments.Load().active().size.Load() == 0 {
+		return nil
+	}
+	nowMs, end := l.manager.nowMs(), l.logEndOffset.Load()
+	if _, err := l.segmentForLocked(l.config.Load(), 0, end, end, nowMs, nowMs); err != nil {
+		return l.fail("roll a segment", err)
+	}
+	return nil
+}
+
+// awaitPasses waits until no log is being worked on, and reports whether one was.
+func (c *Cleaner) awaitPasses() (waited bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.isBusyLocked() {
+		waited = true
+		c.changed.Wait()
+	}
+	return waited
+}
+
+func (c *Cleaner) isBusyLocked() bool {
+	for _, s := range c.partitions {
+		if s.busy {
+			return true
+		}
+	}
+	return false
+}
