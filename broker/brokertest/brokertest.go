@@ -7,10 +7,12 @@
 //
 //	b := brokertest.Start(t, "num.partitions=3", "auto.create.topics.enable=false")
 //
-// The option "as=2.8" gives the broker the APIs and versions of that release of Apache Kafka.
+// The option "as=2.8" gives the broker the APIs and versions of that release of Apache Kafka, and
+// "brokers=3" makes it the first of a cluster.
 //
 // All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes
-// requests fail, and [Broker.Reset] gives an empty broker on the same port.
+// requests fail, [Broker.Cause] makes a leader change or a disk full, [Broker.Advance] moves the clock,
+// and [Broker.Reset] gives an empty broker on the same port.
 //
 // The program's command test-broker does the same for tests in other languages, see docs/testing.md.
 package brokertest
@@ -29,6 +31,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,58 +42,65 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// Broker is a running broker of a test.
+// Broker is a running broker of a test. The brokers of a cluster have their rules, clock, events and recorded requests
+// in common: the methods for these, and Reset and Close, do the same on each of them.
 type Broker struct {
-	t        testing.TB // nil for one that Open started
-	dir      *temporary // removed by Close; nil if it is the test's
-	own      string     // Reset removes data only below this directory
-	options  []string
-	rules    rules
-	recorder recorder
-	release  *release // whose API versions it has; nil: its own
+	*cluster
+	options []string
+	disk    disk
 
-	changing sync.Mutex // held while the broker is stopped or restarted
-	server   *server.Server
-	ports    []string // options with the listeners' ports, which a restart keeps
+	server  atomic.Pointer[server.Server] // the last one, if it is stopped
+	stopped atomic.Bool
+	lagging atomic.Bool // its followers' fetches are refused, see ReplicasOutOfSync
+
+	// Guarded by lock, or by cluster.changing alone.
+	mu    sync.Mutex
+	ports []string // options with the listeners' ports, which a restart keeps
+	held  []func() // release these ports, while the broker is stopped
 }
 
 // Start starts a broker that ends with the test. Each option is a Kafka configuration,
 // "key=value"; one that does not exist fails the test. "as=2.8" gives the broker the APIs and versions of that release.
+// "brokers=3" starts a cluster as [StartCluster] does, and returns its first broker.
+//
+// The broker does not wait for the disk: its data survives a restart, but not a power cut.
 func Start(t testing.TB, options ...string) *Broker {
 	t.Helper()
-	dir := t.TempDir()
-	b := &Broker{t: t, own: filepath.Dir(dir), options: withDefaults(dir, options)} // the test's other directories are beside it
-	if err := b.start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Stop)
-	return b
+	return start(t, 0, options)[0]
 }
 
-// Open starts a broker for TestMain, which calls Close when all tests have run. Without a test to fail, the broker's
-// methods panic on errors. Its data is in memory, see docs/testing.md.
+// start starts so many brokers that can form a cluster. For 0 it starts what the options say.
+func start(t testing.TB, count int, options []string) []*Broker {
+	t.Helper()
+	dir := t.TempDir()
+	c := &cluster{t: t, own: filepath.Dir(dir)} // the test's other directories are beside it
+	if err := c.open(dir, count, options); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return slices.Clone(c.brokers)
+}
+
+// Open starts a broker for TestMain, which calls Close when all tests have run. Options are as for [Start]. Without a
+// test to fail, the broker's methods panic on errors. Its data is in memory, see docs/testing.md.
 func Open(options ...string) (*Broker, error) {
 	dir, err := newTemporary()
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{dir: dir, own: dir.path, options: withDefaults(dir.data(), options)}
-	if err := b.start(); err != nil {
+	c := &cluster{dir: dir, own: dir.path}
+	if err := c.open(dir.data(), 0, options); err != nil {
 		return nil, errors.Join(err, dir.remove())
 	}
-	return b, nil
+	return c.brokers[0], nil
 }
 
-// Close stops a broker that Open started, and removes its data.
-func (b *Broker) Close() error {
-	b.changing.Lock()
-	defer b.changing.Unlock()
-	err := b.stop()
-	if b.dir != nil {
-		err = errors.Join(err, b.dir.remove())
-	}
-	return err
-}
+// Close stops the brokers that Open started, and removes their data.
+func (b *Broker) Close() error { return b.close() }
 
 func withDefaults(dir string, options []string) []string {
 	return append([]string{
@@ -101,12 +111,7 @@ func withDefaults(dir string, options []string) []string {
 	}, options...)
 }
 
-func (b *Broker) start() (err error) {
-	if b.release == nil {
-		if b.release, b.options, err = releaseOption(b.options); err != nil {
-			return err
-		}
-	}
+func (b *Broker) start() error {
 	c, err := config.Load(config.Options{Overrides: slices.Concat(b.options, b.ports), SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)
@@ -122,19 +127,23 @@ func (b *Broker) start() (err error) {
 	} else {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
-	s, err := server.Open(context.Background(), server.Options{Config: c, Logger: log, Intercept: b.intercept})
+	s, err := server.Open(context.Background(), server.Options{Config: c, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(), FS: &b.disk, NoSync: true})
 	if err != nil {
 		return fmt.Errorf("start the broker: %w", err)
 	}
 	if s.Broker() == nil {
 		return errors.Join(errors.New("start the broker: process.roles has no broker"), s.Close(context.Background()))
 	}
-	b.server = s
+	b.server.Store(s)
+	b.stopped.Store(false)
 	return nil
 }
 
-// fail ends the test, or panics if there is none.
+// fail ends the test if there is an error, or panics if there is no test.
 func (b *Broker) fail(err error) {
+	if err == nil {
+		return
+	}
 	if b.t == nil {
 		panic(err)
 	}
@@ -160,10 +169,10 @@ func (b *Broker) Address(listener ...string) string {
 }
 
 // Broker returns the broker itself.
-func (b *Broker) Broker() *broker.Broker { return b.server.Broker() }
+func (b *Broker) Broker() *broker.Broker { return b.server.Load().Broker() }
 
 // Store returns the store with the broker's metadata.
-func (b *Broker) Store() metadata.Store { return b.server.Store() }
+func (b *Broker) Store() metadata.Store { return b.server.Load().Store() }
 
 // portTimeout is how long Restart waits for a port that another process has taken while the broker was stopped.
 const portTimeout = 10 * time.Second
@@ -174,59 +183,23 @@ func (b *Broker) Restart() {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	b.changing.Lock()
-	defer b.changing.Unlock()
-	if err := b.restart(func() error { return nil }); err != nil {
-		b.fail(err)
+	defer b.lock()()
+	b.fail(b.halt())
+	b.fail(b.resume())
+}
+
+// lock keeps other goroutines from stopping or starting this broker.
+func (b *Broker) lock() (unlock func()) {
+	b.changing.RLock()
+	b.mu.Lock()
+	return func() {
+		b.mu.Unlock()
+		b.changing.RUnlock()
 	}
 }
 
-// Reset replaces the broker by an empty one on the same ports: without topics, groups, dynamic settings and rules.
-// Clients lose their connections and have to connect again. A broker of [StartCluster] cannot be reset.
-func (b *Broker) Reset() {
-	if b.t != nil {
-		b.t.Helper()
-	}
-	if err := b.reset(); err != nil {
-		b.fail(err)
-	}
-}
-
-func (b *Broker) reset() error {
-	b.changing.Lock()
-	defer b.changing.Unlock()
-	c := b.Broker().Config()
-	if slices.ContainsFunc(c.Broker().Listeners, func(l config.Listener) bool { return l.Controller }) {
-		return errors.New("a broker of a cluster cannot be reset: the others keep what it forgets")
-	}
-	metadataDir, err := server.MetadataDir(c)
-	if err != nil {
-		return err
-	}
-	dirs := append(slices.Clone(c.Broker().LogDirs), metadataDir)
-	for _, dir := range dirs {
-		if inside, err := filepath.Rel(b.own, dir); err != nil || !filepath.IsLocal(inside) {
-			return fmt.Errorf("%s is not a directory of the test, so a reset does not empty it", dir)
-		}
-	}
-	b.rules.removeAll()
-	b.recorder.forget()
-	return b.restart(func() error {
-		var errs []error
-		for _, dir := range dirs {
-			entries, err := os.ReadDir(dir)
-			errs = append(errs, err)
-			for _, entry := range entries {
-				errs = append(errs, os.RemoveAll(filepath.Join(dir, entry.Name())))
-			}
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// restart stops the broker, calls between, and starts the broker again on the same ports. After an error it can be called
-// again.
-func (b *Broker) restart(between func() error) error {
+// halt stops the broker, and keeps its ports for resume.
+func (b *Broker) halt() error {
 	var bound []string // addresses
 	entry := func(l config.Listener, address string) string {
 		port := strconv.Itoa(l.Port)
@@ -256,13 +229,16 @@ func (b *Broker) restart(between func() error) error {
 	for _, address := range bound {
 		if at, err := netip.ParseAddrPort(address); err == nil {
 			if release, err := platform.HoldPort(at); err == nil {
-				defer release()
+				b.held = append(b.held, release)
 			}
 		}
 	}
-	if err := between(); err != nil {
-		return err
-	}
+	return nil
+}
+
+// resume starts a stopped broker on the ports that halt has kept. After an error it can be called again.
+func (b *Broker) resume() error {
+	defer b.releasePorts()
 	for deadline := time.Now().Add(portTimeout); ; time.Sleep(20 * time.Millisecond) {
 		err := b.start()
 		if err == nil || !errors.Is(err, platform.ErrAddressInUse) || time.Now().After(deadline) {
@@ -271,15 +247,20 @@ func (b *Broker) restart(between func() error) error {
 	}
 }
 
+func (b *Broker) releasePorts() {
+	for _, release := range b.held {
+		release()
+	}
+	b.held = nil
+}
+
 // AddRule makes requests fail, and returns the rule's id. A rule that makes no sense fails the test.
 func (b *Broker) AddRule(r Rule) int {
 	if b.t != nil {
 		b.t.Helper()
 	}
 	added, err := b.rules.add(r)
-	if err != nil {
-		b.fail(err)
-	}
+	b.fail(err)
 	return added.ID
 }
 
@@ -298,8 +279,7 @@ func (b *Broker) RemoveRules(ids ...int) {
 
 // Stop stops the broker cleanly. The end of the test does too.
 func (b *Broker) Stop() {
-	b.changing.Lock()
-	defer b.changing.Unlock()
+	defer b.lock()()
 	if err := b.stop(); err != nil && b.t != nil {
 		b.t.Error(err)
 	} else if err != nil {
@@ -308,9 +288,12 @@ func (b *Broker) Stop() {
 }
 
 func (b *Broker) stop() error {
+	if b.stopped.Swap(true) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := b.server.Close(ctx); err != nil {
+	if err := b.server.Load().Close(ctx); err != nil {
 		return fmt.Errorf("stop the broker: %w", err)
 	}
 	return nil

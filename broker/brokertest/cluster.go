@@ -1,43 +1,119 @@
 package brokertest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/clock"
 )
 
 // awaitTimeout is how long a test waits until its brokers know of each other's changes. Only a broken cluster reaches it.
 const awaitTimeout = 2 * time.Minute
+
+// cluster is what the brokers of a test have in common. A broker that is alone has one too.
+type cluster struct {
+	// Constant after open.
+	t       testing.TB // nil if Open started it
+	dir     *temporary // removed by close; nil if it is the test's
+	own     string     // Reset removes data only below this directory
+	brokers []*Broker
+	release *release // whose API versions the brokers have; nil: their own
+
+	rules    rules
+	recorder recorder
+	clock    atomic.Pointer[clock.Clock] // Reset replaces it
+
+	// changing is held alone during a reset, an event and a move of the clock. Stop and Restart share it: the brokers of a
+	// cluster wait for each other when they start.
+	changing sync.RWMutex
+}
+
+// maxBrokers bounds the option "brokers". All of them vote.
+const maxBrokers = 9
 
 // StartCluster starts a cluster of brokers with the ids 1 to count, and returns when all of them serve clients and know each other. Options
 // are as for [Start], but a relative path in log.dirs is below a directory of each broker. Topics get one replica on
 // each broker, three at most.
 func StartCluster(t testing.TB, count int, options ...string) []*Broker {
 	t.Helper()
+	return start(t, count, options)
+}
+
+// Brokers returns all brokers of the cluster in the order of their ids, also those that are stopped.
+func (b *Broker) Brokers() []*Broker { return slices.Clone(b.brokers) }
+
+// Bootstrap returns the addresses of all brokers, separated by commas.
+func (b *Broker) Bootstrap() string {
+	var addresses []string
+	for _, each := range b.brokers {
+		addresses = append(addresses, each.Address())
+	}
+	return strings.Join(addresses, ",")
+}
+
+// open starts the brokers with their data below dir: a cluster of count, or for 0 what the options say.
+func (c *cluster) open(dir string, count int, options []string) (err error) {
+	if c.release, options, err = releaseOption(options); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "brokers=") }); i >= 0 && count == 0 {
+		n, err := strconv.Atoi(strings.TrimPrefix(options[i], "brokers="))
+		if err != nil || n < 1 || n > maxBrokers {
+			return fmt.Errorf("%s: the number of brokers is 1 to %d", options[i], maxBrokers)
+		}
+		if options = slices.Delete(slices.Clone(options), i, i+1); n > 1 {
+			count = n
+		}
+	}
+	all := [][]string{withDefaults(dir, options)}
+	if count > 0 {
+		if all, err = clusterOptions(dir, count, options); err != nil {
+			return err
+		}
+	}
+	for _, options := range all {
+		b := &Broker{cluster: c, options: options}
+		b.stopped.Store(true)
+		c.brokers = append(c.brokers, b)
+	}
+	c.clock.Store(new(clock.Clock))
+	if err := c.startAll((*Broker).start); err != nil {
+		return errors.Join(err, c.each((*Broker).stop))
+	}
+	return nil
+}
+
+// clusterOptions returns the options of each broker of a cluster, and creates its directory below dir.
+func clusterOptions(dir string, count int, options []string) ([][]string, error) {
 	// Every broker must know the ports of all voters before the first one starts. So free ports are taken first, and
 	// released right before the start. Other processes are unlikely to take them, because the loopback address is a
-	// random one.
-	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+	// random one. Only Linux has all of these addresses.
+	host := "127.0.0.1"
+	if runtime.GOOS == "linux" {
+		host = fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+	}
 	var voters, listeners []string
-	var held []net.Listener
 	for id := range count {
 		l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 		if err != nil {
-			t.Fatal(err)
+			return nil, err
 		}
-		held = append(held, l)
+		defer l.Close()
 		voters = append(voters, fmt.Sprintf("%d@%s", id+1, l.Addr()))
 		listeners = append(listeners, fmt.Sprintf("listeners=PLAINTEXT://%s:0,CONTROLLER://%s", host, l.Addr()))
-	}
-	for _, l := range held {
-		l.Close()
 	}
 	replicas := min(count, 3)
 	common := append([]string{
@@ -46,38 +122,71 @@ func StartCluster(t testing.TB, count int, options ...string) []*Broker {
 		fmt.Sprintf("transaction.state.log.replication.factor=%d", replicas), fmt.Sprintf("share.coordinator.state.topic.replication.factor=%d", replicas),
 		fmt.Sprintf("min.insync.replicas=%d", max(1, replicas-1)), "barnabas.cluster.secret=the secret of the cluster of a test",
 	}, options...)
-	brokers := make([]*Broker, count)
-	for id := range brokers {
+	var all [][]string
+	for id := range count {
+		dir := filepath.Join(dir, strconv.Itoa(id+1))
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return nil, err
+		}
 		own := append([]string{fmt.Sprintf("node.id=%d", id+1), listeners[id]}, common...)
-		dir := t.TempDir()
-		brokers[id] = &Broker{t: t, options: withDefaults(dir, below(dir, own))}
+		all = append(all, withDefaults(dir, below(dir, own)))
 	}
-	errs := make([]error, count)
+	return all, nil
+}
+
+// each calls f for all brokers at the same time.
+func (c *cluster) each(f func(*Broker) error) error {
+	errs := make([]error, len(c.brokers))
 	var wg sync.WaitGroup
-	for id, b := range brokers {
-		wg.Go(func() { errs[id] = b.start() }) // each waits for the others
+	for i, b := range c.brokers {
+		wg.Go(func() { errs[i] = f(b) })
 	}
 	wg.Wait()
-	for id, b := range brokers {
-		if errs[id] == nil {
-			t.Cleanup(b.Stop)
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
+	return errors.Join(errs...)
+}
+
+// startAll starts all brokers, each of which waits for the others.
+func (c *cluster) startAll(start func(*Broker) error) error {
+	if err := c.each(start); err != nil || len(c.brokers) == 1 {
+		return err
 	}
 	// A broker serves as soon as it knows that it is in the cluster itself. A client that asks it then would not hear of the others.
-	await(t, "all brokers know each other", func() bool {
-		for _, b := range brokers {
-			for id := range brokers {
-				if !b.Store().Image().IsAlive(int32(id + 1)) {
-					return false
+	return c.awaitRunning(context.Background())
+}
+
+// running returns the brokers that are not stopped.
+func (c *cluster) running() []*Broker {
+	return slices.DeleteFunc(slices.Clone(c.brokers), func(b *Broker) bool { return b.stopped.Load() })
+}
+
+// awaitRunning waits until each running broker knows which brokers run.
+func (c *cluster) awaitRunning(ctx context.Context) error {
+	return until(ctx, func() error {
+		for _, b := range c.running() {
+			for _, other := range c.brokers {
+				if b.Store().Image().IsAlive(other.id()) == other.stopped.Load() {
+					return fmt.Errorf("broker %d does not know whether broker %d runs", b.id(), other.id())
 				}
 			}
 		}
-		return true
+		return nil
 	})
-	return brokers
+}
+
+func (b *Broker) id() int32 { return b.Broker().NodeID }
+
+func (c *cluster) close() error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	var errs []error
+	for _, b := range slices.Backward(c.brokers) {
+		errs = append(errs, b.stop())
+		b.releasePorts()
+	}
+	if c.dir != nil {
+		errs = append(errs, c.dir.remove())
+	}
+	return errors.Join(errs...)
 }
 
 // AwaitMetadata waits until each of these brokers knows everything that one of them knows now. A broker hears of a change that
@@ -85,21 +194,36 @@ func StartCluster(t testing.TB, count int, options ...string) []*Broker {
 // after such a change calls AwaitMetadata before.
 func AwaitMetadata(t testing.TB, brokers ...*Broker) {
 	t.Helper()
+	if err := awaitMetadata(context.Background(), brokers); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func awaitMetadata(ctx context.Context, brokers []*Broker) error {
 	newest := int64(0)
 	for _, b := range brokers {
 		newest = max(newest, b.Store().Image().Version())
 	}
-	await(t, "all brokers have the newest metadata", func() bool {
-		return !slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Store().Image().Version() < newest })
+	return until(ctx, func() error {
+		if slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Store().Image().Version() < newest }) {
+			return errors.New("not all brokers have the newest metadata")
+		}
+		return nil
 	})
 }
 
-func await(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(awaitTimeout); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %v it is not true that %s", awaitTimeout, what)
+// until calls f until it returns nil. After awaitTimeout, or when ctx ends, it returns errNotReached with f's error.
+func until(ctx context.Context, f func() error) error {
+	deadline := time.Now().Add(awaitTimeout)
+	for pause := time.Millisecond; ; pause = min(pause+time.Millisecond/2, conditionInterval) {
+		err := f()
+		if err == nil {
+			return nil
 		}
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return fmt.Errorf("%w: %w", errNotReached, err)
+		}
+		time.Sleep(pause)
 	}
 }
 

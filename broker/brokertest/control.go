@@ -1,15 +1,19 @@
 package brokertest
 
 import (
+	"bytes"
+	"context"
 	_ "embed"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // openAPI describes the control API.
@@ -18,7 +22,7 @@ import (
 var openAPI []byte
 
 // maxControlBytes bounds the body of a request to the control API.
-const maxControlBytes = 1 << 20
+const maxControlBytes = 64 << 20
 
 // Control is the HTTP API of a broker, for tests that are not in its process. docs/testing.md
 // describes it, and GET /openapi.json for programs. From now on the broker's requests are recorded. The API is for listeners
@@ -26,22 +30,7 @@ const maxControlBytes = 1 << 20
 func (b *Broker) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /rules", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Rules()) })
-	mux.HandleFunc("POST /rules", func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxControlBytes))
-		var rule Rule
-		if err == nil {
-			err = json.Unmarshal(body, &rule)
-		}
-		var added ActiveRule
-		if err == nil {
-			added, err = b.rules.add(rule)
-		}
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		writeJSON(w, http.StatusCreated, added)
-	})
+	mux.Handle("POST /rules", post(http.StatusCreated, func(_ context.Context, r Rule) (any, error) { return b.rules.add(r) }))
 	mux.HandleFunc("DELETE /rules", func(w http.ResponseWriter, _ *http.Request) {
 		b.rules.removeAll()
 		w.WriteHeader(http.StatusNoContent)
@@ -61,24 +50,24 @@ func (b *Broker) Control() http.Handler {
 		w.WriteHeader(http.StatusNoContent)
 	})
 	mux.HandleFunc("GET /requests", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Requests()) })
-	mux.HandleFunc("POST /wait", func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxControlBytes))
-		var c Condition
-		if err == nil {
-			err = json.Unmarshal(body, &c)
+	mux.Handle("POST /wait", post(http.StatusNoContent, func(ctx context.Context, c Condition) (any, error) { return nil, b.await(ctx, c) }))
+	now := func() any { return map[string]int64{"nowMs": b.Now().UnixMilli()} }
+	mux.HandleFunc("GET /clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, now()) })
+	mux.Handle("POST /clock", post(http.StatusOK, func(_ context.Context, a advanceJSON) (any, error) {
+		if a.AdvanceMs == nil || *a.AdvanceMs < 0 || *a.AdvanceMs > maxAhead.Milliseconds() {
+			return nil, fmt.Errorf("advanceMs is needed, between 0 and %d", maxAhead.Milliseconds())
 		}
-		if err == nil {
-			err = b.await(r.Context(), c)
+		err := b.advance(time.Duration(*a.AdvanceMs) * time.Millisecond)
+		return now(), err
+	}))
+	mux.Handle("POST /events", post(http.StatusOK, func(ctx context.Context, e Event) (any, error) {
+		id, err := b.cause(ctx, e)
+		if id < 0 {
+			return struct{}{}, err
 		}
-		switch {
-		case errors.Is(err, errNotReached):
-			http.Error(w, err.Error(), http.StatusGatewayTimeout)
-		case err != nil:
-			http.Error(w, err.Error(), http.StatusBadRequest)
-		default:
-			w.WriteHeader(http.StatusNoContent)
-		}
-	})
+		return map[string]int32{"broker": id}, err
+	}))
+	mux.Handle("POST /topics", post(http.StatusNoContent, func(ctx context.Context, t topicsJSON) (any, error) { return nil, b.createTopics(ctx, t.Topics) }))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(openAPI)
@@ -91,6 +80,54 @@ func (b *Broker) Control() http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// The bodies of POST /clock and POST /topics.
+type (
+	advanceJSON struct {
+		AdvanceMs *int64 `json:"advanceMs"`
+	}
+	topicsJSON struct {
+		Topics []Topic `json:"topics"`
+	}
+)
+
+// post returns a handler that calls f with the body of the request, and answers with status and f's result.
+func post[T any](status int, f func(context.Context, T) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var asked T
+		var result any
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxControlBytes))
+		if err == nil {
+			err = decodeStrictly(body, &asked)
+		}
+		if err == nil {
+			result, err = f(r.Context(), asked)
+		}
+		switch {
+		case errors.Is(err, errNotReached):
+			http.Error(w, err.Error(), http.StatusGatewayTimeout)
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		case status == http.StatusNoContent:
+			w.WriteHeader(status)
+		default:
+			writeJSON(w, status, result)
+		}
+	}
+}
+
+// decodeStrictly is json.Unmarshal, but fields that v does not have are errors.
+func decodeStrictly(b []byte, v any) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return err
+	}
+	if _, err := d.Token(); err != io.EOF {
+		return errors.New("there is more than one JSON value")
+	}
+	return nil
 }
 
 // isLoopback reports whether a Host header names this machine by loopback. A page of another site can make its own name

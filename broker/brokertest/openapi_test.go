@@ -50,14 +50,14 @@ func TestOpenAPIDescribesTheControlAPI(t *testing.T) {
 			}
 		}
 	}
-	for name, of := range map[string]any{"Rule": brokertest.Rule{}, "Condition": brokertest.Condition{}} {
+	for name, of := range map[string]any{"Rule": brokertest.Rule{}, "Condition": brokertest.Condition{}, "Event": brokertest.Event{}, "Topic": brokertest.Topic{}} {
 		var fields []string
 		for field := range reflect.TypeOf(of).Fields() {
 			if tag, _, _ := strings.Cut(field.Tag.Get("json"), ","); tag != "-" {
 				fields = append(fields, tag)
 			}
 		}
-		fields = append(fields, map[string]string{"Rule": "delayMs", "Condition": "timeoutMs"}[name])
+		fields = append(fields, map[string][]string{"Rule": {"delayMs", "slowMs"}, "Condition": {"timeoutMs"}}[name]...)
 		slices.Sort(fields)
 		if described := slices.Sorted(maps.Keys(document.Components.Schemas[name].Properties)); !slices.Equal(described, fields) {
 			t.Errorf("%s is described with %v, and has %v", name, described, fields)

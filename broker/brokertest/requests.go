@@ -27,6 +27,7 @@ const (
 // Request is a request that a broker has got while its requests were recorded.
 type Request struct {
 	Time     time.Time     // when the broker began to handle it
+	Broker   int32         // id of that broker
 	ClientID string        // of the client
 	API      string        // Kafka's name, such as "Produce"
 	Version  int16         // of the API
@@ -38,7 +39,7 @@ type Request struct {
 
 // String returns a line for the log of a test.
 func (r Request) String() string {
-	line := fmt.Sprintf("%s client %q: %s v%d %s", r.Time.Format("15:04:05.000"), r.ClientID, r.API, r.Version, r.Message)
+	line := fmt.Sprintf("%s client %q to broker %d: %s v%d %s", r.Time.Format("15:04:05.000"), r.ClientID, r.Broker, r.API, r.Version, r.Message)
 	if r.Rule != 0 {
 		line += fmt.Sprintf(" | rule %d", r.Rule)
 	}
@@ -52,6 +53,7 @@ func (r Request) String() string {
 func (r Request) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Time     time.Time `json:"time"`
+		Broker   int32     `json:"broker"`
 		ClientID string    `json:"clientId"`
 		API      string    `json:"api"`
 		Version  int16     `json:"version"`
@@ -59,10 +61,10 @@ func (r Request) MarshalJSON() ([]byte, error) {
 		Answer   string    `json:"answer,omitempty"`
 		TookMs   float64   `json:"tookMs,omitempty"`
 		Rule     int       `json:"rule,omitempty"`
-	}{r.Time, r.ClientID, r.API, r.Version, r.Message, r.Answer, float64(r.Took.Microseconds()) / 1000, r.Rule})
+	}{r.Time, r.Broker, r.ClientID, r.API, r.Version, r.Message, r.Answer, float64(r.Took.Microseconds()) / 1000, r.Rule})
 }
 
-// recorded is a request in the form in which it is kept. It is decoded when somebody looks at it.
+// recorded is a request in the form in which it is kept. It is decoded when a test asks for it.
 type recorded struct {
 	Request
 	recorder *recorder
@@ -91,10 +93,10 @@ type recorder struct {
 
 // begin keeps a request whose handling begins, and its answer once that is there. It returns nil if requests are not recorded.
 func (rec *recorder) begin(r *server.Request) *recorded {
-	if !rec.on.Load() || r.ClientID == conditionClient {
+	if !rec.on.Load() {
 		return nil
 	}
-	k := &recorded{Request: Request{Time: time.Now(), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
+	k := &recorded{Request: Request{Time: time.Now(), Broker: brokerOf(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
 	if len(r.Body) <= keptBytes {
 		k.body.bytes = slices.Clone(r.Body)
 	}
@@ -121,17 +123,21 @@ func (rec *recorder) begin(r *server.Request) *recorded {
 // awaitAnswer keeps the answer of a request before it is sent.
 func (k *recorded) awaitAnswer(r *server.Request) {
 	r.InterceptAnswer(func() {
-		k.recorder.mu.Lock()
-		if k.answered = len(r.Encoded) > 0; k.answered {
-			k.Took = time.Since(k.Time)
-			k.answer = message{size: len(r.Encoded)}
-			if len(r.Encoded) <= keptBytes {
-				k.answer.bytes, k.answer.records = slices.Clone(r.Encoded), slices.Clone(r.Attachments)
-			}
-		}
-		k.recorder.mu.Unlock()
+		k.noteAnswer(r)
 		r.SendAnswer()
 	})
+}
+
+func (k *recorded) noteAnswer(r *server.Request) {
+	k.recorder.mu.Lock()
+	defer k.recorder.mu.Unlock()
+	if k.answered = len(r.Encoded) > 0; k.answered {
+		k.Took = time.Since(k.Time)
+		k.answer = message{size: len(r.Encoded)}
+		if len(r.Encoded) <= keptBytes {
+			k.answer.bytes, k.answer.records = slices.Clone(r.Encoded), slices.Clone(r.Attachments)
+		}
+	}
 }
 
 // applied notes the rule that applied to the request.

@@ -2,7 +2,6 @@ package brokertest
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,9 +23,8 @@ func produceOne(ctx context.Context, t *testing.T, b *Broker) error {
 func TestResetCanBeRepeatedAfterAnError(t *testing.T) {
 	b := Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	kafka, http := b.Address(), b.Address("HTTP")
-	failure := errors.New("a failure")
-	if err := b.restart(func() error { return failure }); !errors.Is(err, failure) {
-		t.Fatalf("%v", err)
+	if err := b.halt(); err != nil { // as a reset leaves it that could not remove a file
+		t.Fatal(err)
 	}
 	for range 3 {
 		if err := b.reset(); err != nil {

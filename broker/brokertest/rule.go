@@ -1,13 +1,13 @@
 package brokertest
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,25 +22,32 @@ import (
 
 // Rule makes requests fail. It applies to each request that all of its conditions match, until a
 // count is reached. If several rules match a request, the one that was added first applies.
+// Rules do not apply to what the brokers of a cluster ask each other.
 //
 //	b.AddRule(brokertest.Rule{API: "Produce", Topic: "orders", Count: 1, Cut: true, After: true})
 type Rule struct {
 	API         string  `json:"api,omitempty"`         // Kafka's name, such as "Produce"; all
 	Topic       string  `json:"topic,omitempty"`       // requests that name it; all
+	Partition   *int32  `json:"partition,omitempty"`   // requests that name this partition of Topic, such as new(int32(2)); all
 	ClientID    string  `json:"clientId,omitempty"`    // all
+	Principal   string  `json:"principal,omitempty"`   // such as "User:alice", or "User:ANONYMOUS"; all
+	Broker      int32   `json:"broker,omitempty"`      // id of the broker that gets the request; all
 	Count       int     `json:"count,omitempty"`       // how many requests; no limit
 	Probability float64 `json:"probability,omitempty"` // that the rule applies to a request that matches; 1
 	Seed        uint64  `json:"seed,omitempty"`        // of the probability: the same one chooses the same requests
 
 	// After lets the request have its effect first: records are written, offsets are committed. Without it the request
-	// has no effect, unless the rule has only a delay.
+	// has no effect, unless the rule has only a delay, or is one with HalfAnswer or Slow.
 	After bool `json:"after,omitempty"`
 
-	// What the client gets instead of the answer: at most one of these three.
-	Error    string        `json:"error,omitempty"`    // Kafka's name of an error, such as "NOT_LEADER_OR_FOLLOWER"
-	Cut      bool          `json:"cut,omitempty"`      // a closed connection
-	NoAnswer bool          `json:"noAnswer,omitempty"` // nothing; the connection stays open
-	Delay    time.Duration `json:"-"`                  // before all of that; "delayMs" in JSON
+	// What the client gets instead of the answer: at most one of these five.
+	Error      string        `json:"error,omitempty"`      // Kafka's name of an error, such as "NOT_LEADER_OR_FOLLOWER"
+	Cut        bool          `json:"cut,omitempty"`        // a closed connection
+	NoAnswer   bool          `json:"noAnswer,omitempty"`   // nothing; the connection stays open
+	HalfAnswer bool          `json:"halfAnswer,omitempty"` // the first half of the answer's bytes, then a closed connection
+	Slow       time.Duration `json:"-"`                    // the answer in pieces that are spread over this time; "slowMs" in JSON
+
+	Delay time.Duration `json:"-"` // before all of that; "delayMs" in JSON
 }
 
 // plainRule is a Rule without its methods.
@@ -51,11 +58,12 @@ type ruleJSON struct {
 	Count       *int     `json:"count,omitempty"`
 	Probability *float64 `json:"probability,omitempty"`
 	DelayMs     int64    `json:"delayMs,omitempty"`
+	SlowMs      int64    `json:"slowMs,omitempty"`
 }
 
 // MarshalJSON implements [json.Marshaler].
 func (r Rule) MarshalJSON() ([]byte, error) {
-	written := ruleJSON{plainRule: plainRule(r), DelayMs: r.Delay.Milliseconds()}
+	written := ruleJSON{plainRule: plainRule(r), DelayMs: r.Delay.Milliseconds(), SlowMs: r.Slow.Milliseconds()}
 	if r.Count != 0 {
 		written.Count = &r.Count
 	}
@@ -71,9 +79,7 @@ const maxDelay = 24 * time.Hour
 // UnmarshalJSON implements [json.Unmarshaler]. Fields that a rule does not have are errors.
 func (r *Rule) UnmarshalJSON(b []byte) error {
 	var read ruleJSON
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&read); err != nil {
+	if err := decodeStrictly(b, &read); err != nil {
 		return err
 	}
 	*r = Rule(read.plainRule)
@@ -88,10 +94,10 @@ func (r *Rule) UnmarshalJSON(b []byte) error {
 			return errors.New("probability is more than 0; a rule without it applies always")
 		}
 	}
-	if read.DelayMs > maxDelay.Milliseconds() {
-		return fmt.Errorf("delayMs is at most %d", maxDelay.Milliseconds())
+	if min(read.DelayMs, read.SlowMs) < 0 || max(read.DelayMs, read.SlowMs) > maxDelay.Milliseconds() {
+		return fmt.Errorf("delayMs and slowMs are between 0 and %d", maxDelay.Milliseconds())
 	}
-	r.Delay = time.Duration(read.DelayMs) * time.Millisecond
+	r.Delay, r.Slow = time.Duration(read.DelayMs)*time.Millisecond, time.Duration(read.SlowMs)*time.Millisecond
 	return nil
 }
 
@@ -114,18 +120,25 @@ type activeRule struct {
 func newRule(r Rule) (*activeRule, error) {
 	a := &activeRule{ActiveRule: ActiveRule{Rule: r}, key: -1, random: rand.New(rand.NewPCG(r.Seed, 0))}
 	actions := 0
-	for _, is := range []bool{r.Error != "", r.Cut, r.NoAnswer} {
+	for _, is := range []bool{r.Error != "", r.Cut, r.NoAnswer, r.HalfAnswer, r.Slow != 0} {
 		if is {
 			actions++
 		}
 	}
 	switch {
 	case actions > 1:
-		return nil, errors.New("a rule has one of error, cut and noAnswer")
+		return nil, errors.New("a rule has one of error, cut, noAnswer, halfAnswer and slowMs")
 	case actions == 0 && r.Delay == 0:
-		return nil, errors.New("a rule needs one of error, cut, noAnswer and delayMs")
-	case r.Count < 0 || r.Delay < 0 || r.Probability < 0 || r.Probability > 1:
-		return nil, errors.New("count and delayMs are not negative, and probability is between 0 and 1")
+		return nil, errors.New("a rule needs one of error, cut, noAnswer, halfAnswer, slowMs and delayMs")
+	case r.Count < 0 || r.Delay < 0 || r.Slow < 0 || r.Broker < 0 || r.Probability < 0 || r.Probability > 1:
+		return nil, errors.New("the numbers of a rule are not negative, and probability is between 0 and 1")
+	case r.Partition != nil && (r.Topic == "" || *r.Partition < 0):
+		return nil, errors.New("partition needs a topic, and is not negative")
+	case r.Principal != "" && !strings.Contains(r.Principal, ":"):
+		return nil, fmt.Errorf("principal %q has no type; it is written as User:alice", r.Principal)
+	}
+	if r.Partition != nil {
+		a.Rule.Partition = new(*r.Partition) // the caller may change its own
 	}
 	if r.API != "" {
 		i := slices.IndexFunc(schema.All(), func(api schema.API) bool { return strings.EqualFold(api.Name, r.API) })
@@ -201,6 +214,18 @@ func (rs *rules) active() []ActiveRule {
 
 // intercept gets every request before its handler.
 func (b *Broker) intercept(r *server.Request, handle func(*server.Request)) {
+	if r.ClientID == ownClient {
+		handle(r)
+		return
+	}
+	if sender := b.peer(r.ClientID); sender != nil {
+		if r.Key == protocol.KeyFetch && sender.lagging.Load() {
+			r.HangUp(errors.New("the test keeps the replicas of this broker out of sync"))
+			return
+		}
+		handle(r)
+		return
+	}
 	kept := b.recorder.begin(r)
 	if b.release != nil {
 		if handle = b.release.handler(r, handle); handle == nil {
@@ -209,6 +234,19 @@ func (b *Broker) intercept(r *server.Request, handle func(*server.Request)) {
 	}
 	b.rules.intercept(r, handle, kept)
 }
+
+// peer returns the broker of a cluster that has a client id, or nil.
+func (c *cluster) peer(clientID string) *Broker {
+	if id, ok := strings.CutPrefix(clientID, "broker-"); ok && len(c.brokers) > 1 {
+		if n, err := strconv.Atoi(id); err == nil && n >= 1 && n <= len(c.brokers) {
+			return c.brokers[n-1]
+		}
+	}
+	return nil
+}
+
+// brokerOf returns the id of the broker that has got a request.
+func brokerOf(r *server.Request) int32 { return request.ClientOf(r).Context.NodeID }
 
 // intercept gets every request before its handler, and applies the rules. Kept is nil if requests are not recorded.
 func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept *recorded) {
@@ -229,6 +267,12 @@ func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept
 	case sessionEnds:
 		r.Reply(&kmsg.FetchResponse{ErrorCode: int16(protocol.ErrFetchSessionIDNotFound)})
 	case rule == nil:
+		handle(r)
+	case rule.Rule.HalfAnswer || rule.Rule.Slow > 0:
+		r.InterceptAnswer(func() {
+			r.Conn.Mute(rule.Rule.Delay + rule.Rule.Slow)
+			go rule.sendInParts(r, kept)
+		})
 		handle(r)
 	case rule.Rule.After:
 		r.InterceptAnswer(func() {
@@ -288,7 +332,7 @@ func (a *activeRule) end(r *server.Request, message kmsg.Request) {
 func (rs *rules) match(r *server.Request, message kmsg.Request) (rule *activeRule, sessionEnds bool) {
 	fetch, isFetch := message.(*kmsg.FetchRequest)
 	inSession := isFetch && fetch.SessionEpoch > 0
-	var topics []string
+	var named []protocol.TopicPartition
 	found := false
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -297,14 +341,21 @@ func (rs *rules) match(r *server.Request, message kmsg.Request) (rule *activeRul
 			a.Rule.Count > 0 && a.Applied >= a.Rule.Count || a.Rule.Error != "" && noErrorResponse[r.Key] {
 			continue
 		}
+		if a.Rule.Broker != 0 && a.Rule.Broker != brokerOf(r) || a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String() {
+			continue
+		}
 		if inSession && (a.Rule.Topic != "" || a.Rule.Error != "" && !isOfSession(a.code)) {
 			return nil, true
 		}
 		if a.Rule.Topic != "" {
 			if !found {
-				topics, found = topicsOf(r, message), true
+				named, found = partitionsOf(r, message), true
 			}
-			if !slices.Contains(topics, a.Rule.Topic) {
+			wanted := protocol.TopicPartition{Topic: a.Rule.Topic, Partition: wholeTopic}
+			if a.Rule.Partition != nil {
+				wanted.Partition = *a.Rule.Partition
+			}
+			if !slices.Contains(named, wanted) {
 				continue
 			}
 		}
@@ -336,46 +387,57 @@ func decode(r *server.Request) kmsg.Request {
 	return message
 }
 
-// topicsOf returns the names of the topics that a request names.
-func topicsOf(r *server.Request, message kmsg.Request) []string {
-	var topics []string
-	var collect func(v reflect.Value)
-	collect = func(v reflect.Value) {
-		switch v.Kind() {
-		case reflect.Struct:
-			for i := range v.NumField() {
-				field := v.Field(i)
-				switch name := v.Type().Field(i).Name; value := field.Interface().(type) {
-				case string:
-					if name == "Topic" {
-						topics = append(topics, value)
-					}
-				case *string:
-					if name == "Topic" && value != nil {
-						topics = append(topics, *value)
-					}
-				case []string:
-					if name == "TopicNames" {
-						topics = append(topics, value...)
-					}
-				case [16]byte:
-					if topic := request.ClientOf(r).Context.Image().TopicByID(value); name == "TopicID" && topic != nil {
-						topics = append(topics, topic.Name)
-					}
-				default:
-					if name != "UnknownTags" {
-						collect(field)
-					}
-				}
+// wholeTopic stands in place of a partition for a topic that a request names.
+const wholeTopic = -1
+
+// partitionsOf returns the topics and the partitions that a request names.
+func partitionsOf(r *server.Request, message kmsg.Request) (named []protocol.TopicPartition) {
+	add := func(topic string, partitions ...int32) {
+		for _, p := range partitions {
+			named = append(named, protocol.TopicPartition{Topic: topic, Partition: p})
+		}
+	}
+	// In all messages the name or id of a topic comes before its partitions.
+	var collect func(v reflect.Value, topic string)
+	collect = func(v reflect.Value, topic string) {
+		if v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct {
+			for i := range v.Len() {
+				collect(v.Index(i), topic)
 			}
-		case reflect.Slice:
-			if v.Type().Elem().Kind() == reflect.Struct {
-				for i := range v.Len() {
-					collect(v.Index(i))
+		}
+		if v.Kind() != reflect.Struct {
+			return
+		}
+		for field, of := range v.Fields() {
+			switch value := of.Interface().(type) {
+			case string, *string:
+				if name := reflect.Indirect(of); field.Name == "Topic" && name.IsValid() && name.Len() > 0 {
+					topic = name.String()
+					add(topic, wholeTopic)
 				}
+			case [16]byte:
+				if t := request.ClientOf(r).Context.Image().TopicByID(value); field.Name == "TopicID" && t != nil {
+					topic = t.Name
+					add(topic, wholeTopic)
+				}
+			case []string:
+				for i := 0; field.Name == "TopicNames" && i < len(value); i++ {
+					add(value[i], wholeTopic)
+				}
+			case int32:
+				if field.Name == "Partition" {
+					add(topic, value)
+				}
+			case []int32:
+				if field.Name == "Partitions" {
+					add(topic, value...)
+				}
+			case kmsg.Tags:
+			default:
+				collect(of, topic)
 			}
 		}
 	}
-	collect(reflect.ValueOf(message).Elem())
-	return topics
+	collect(reflect.ValueOf(message).Elem(), "")
+	return named
 }

@@ -66,6 +66,8 @@ func TestProducerMeetsRules(t *testing.T) {
 		{"cut after the effect", brokertest.Rule{Cut: true, Count: 1, After: true}, nil, 1, 2},
 		{"no answer before the effect", brokertest.Rule{NoAnswer: true, Count: 1}, nil, 1, 1},
 		{"no answer after the effect", brokertest.Rule{NoAnswer: true, Count: 1, After: true}, nil, 1, 2},
+		{"half an answer", brokertest.Rule{HalfAnswer: true, Count: 1}, nil, 1, 2},
+		{"an answer that is too slow", brokertest.Rule{Slow: time.Second, Count: 1}, nil, 1, 2},
 		{"a late answer", brokertest.Rule{Delay: time.Second, Count: 1, After: true}, nil, 1, 2},
 		{"a short delay", brokertest.Rule{Delay: time.Millisecond, Count: 1}, nil, 1, 1},
 	} {

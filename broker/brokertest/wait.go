@@ -2,10 +2,8 @@ package brokertest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -27,19 +25,16 @@ type Condition struct {
 const (
 	conditionInterval = 10 * time.Millisecond
 	conditionTimeout  = time.Minute
-	conditionClient   = "barnabas-test-condition" // whose requests are not recorded
 )
 
-// UnmarshalJSON implements [json.Unmarshaler]. Fields that a condition does not have are errors.
+// UnmarshalJSON implements json.Unmarshaler. Fields that a condition does not have are errors.
 func (c *Condition) UnmarshalJSON(b []byte) error {
 	type plain Condition
 	var read struct {
 		plain
 		TimeoutMs int64 `json:"timeoutMs"`
 	}
-	d := json.NewDecoder(strings.NewReader(string(b)))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&read); err != nil {
+	if err := decodeStrictly(b, &read); err != nil {
 		return err
 	}
 	if read.TimeoutMs < 0 || read.TimeoutMs > maxDelay.Milliseconds() {
@@ -70,28 +65,38 @@ func (b *Broker) Await(c Condition) {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	if err := b.await(context.Background(), c); err != nil {
-		b.fail(err)
-	}
+	b.fail(b.await(context.Background(), c))
 }
 
-// errNotReached is what await returns after the timeout.
+// ownClient is the id of the client by which this package asks the brokers. Rules and releases do not apply to its
+// requests, and they are not recorded.
+const ownClient = "barnabas-test-control"
+
+// client returns a new client of the running brokers.
+func (c *cluster) client(options ...kgo.Opt) (*kgo.Client, error) {
+	var seeds []string
+	for _, b := range c.running() {
+		for _, l := range b.Broker().Listeners() {
+			if l.Protocol.String() == "PLAINTEXT" {
+				seeds = append(seeds, l.Address)
+			}
+		}
+	}
+	if len(seeds) == 0 {
+		return nil, errors.New("this needs a running broker with a PLAINTEXT listener")
+	}
+	return kgo.NewClient(append(options, kgo.SeedBrokers(seeds...), kgo.ClientID(ownClient), kgo.MaxVersions(nil), kgo.DisableClientMetrics(),
+		kgo.MetadataMinAge(conditionInterval), kgo.RetryBackoffFn(func(int) time.Duration { return conditionInterval }))...)
+}
+
+// errNotReached is the error after a wait that has timed out.
 var errNotReached = errors.New("the condition does not hold")
 
 func (b *Broker) await(ctx context.Context, c Condition) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	address := ""
-	for _, l := range b.Broker().Listeners() {
-		if l.Protocol.String() == "PLAINTEXT" {
-			address = l.Address
-		}
-	}
-	if address == "" {
-		return errors.New("the broker needs a PLAINTEXT listener, by which it is asked for the condition")
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(conditionClient))
+	client, err := b.client()
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +18,7 @@ import (
 // started is what the command prints.
 type started struct {
 	Bootstrap, Control string
-	Listeners          map[string]string
+	Listeners, Brokers map[string]string
 }
 
 // testBroker starts the command with its data below a directory, and returns what it prints.
@@ -91,6 +92,29 @@ func TestTestBrokerEndsWithItsInput(t *testing.T) {
 	}
 	if used, _ := filepath.Glob(filepath.Join(dir, "*")); len(used) != 1 {
 		t.Errorf("directories are %v", used)
+	}
+	stdin.Close()
+	if err := cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+	awaitEmpty(t, dir)
+}
+
+func TestTestBrokerRunsACluster(t *testing.T) {
+	dir := t.TempDir()
+	cmd, stdin, printed := testBroker(t, dir, "barnabas", "test-broker", "--brokers", "3", "--as", "2.8")
+	if b := printed.Brokers; len(b) != 3 || printed.Bootstrap != b["1"]+","+b["2"]+","+b["3"] {
+		t.Errorf("%+v", printed)
+	}
+	for _, request := range [][2]string{{"/topics", `{"topics":[{"name":"orders","records":[{"value":"one"}]}]}`}, {"/events", `{"event":"newLeader","topic":"orders"}`}} {
+		answer, err := http.Post(printed.Control+request[0], "application/json", strings.NewReader(request[1]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _ := io.ReadAll(answer.Body)
+		if answer.Body.Close(); answer.StatusCode >= http.StatusMultipleChoices {
+			t.Errorf("%s: %s", request[0], text)
+		}
 	}
 	stdin.Close()
 	if err := cmd.Wait(); err != nil {

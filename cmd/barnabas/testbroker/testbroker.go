@@ -18,16 +18,17 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 )
 
-const usage = `Usage: barnabas test-broker [--as RELEASE] [--override KEY=VALUE]...
+const usage = `Usage: barnabas test-broker [--brokers N] [--as RELEASE] [--override KEY=VALUE]...
 
 Run a broker for tests, as a child of the process that tests. When it serves clients, it prints one line of JSON:
-the address for clients, those of all listeners, and that of the control API, which makes requests fail and
-empties the broker. docs/testing.md describes it, with examples in Go, Python, Node.js and Java.
+the address for clients, those of all listeners, and that of the control API, which makes requests fail, causes
+events, moves the clock and empties the broker. docs/testing.md has examples in four languages.
 
-The broker listens on free ports of 127.0.0.1 and keeps its data in a temporary directory. It ends, and removes the
+The broker listens on free ports of loopback and keeps its data in a temporary directory. It ends, and removes the
 data, when its standard input is closed, when its parent process is gone, and on SIGTERM, SIGINT and SIGHUP.
 
 Flags:
+      --brokers N             run a cluster of 1 to 9 brokers in this process; events such as a new leader need 3
       --as RELEASE            have the APIs and versions of a release of Apache Kafka, 0.8.0 to 4.4, such as 2.8
       --override KEY=VALUE    set a configuration key; may be repeated
   -h, --help                  show this help
@@ -35,8 +36,9 @@ Flags:
 
 // started is the line that the command prints.
 type started struct {
-	Bootstrap string            `json:"bootstrap"` // of the first listener
-	Listeners map[string]string `json:"listeners"` // addresses by name
+	Bootstrap string            `json:"bootstrap"` // of the first listener of each broker, separated by commas
+	Listeners map[string]string `json:"listeners"` // addresses of the first broker, by name
+	Brokers   map[int32]string  `json:"brokers"`   // addresses of the first listener, by the broker's id
 	Control   string            `json:"control"`   // URL of the control API
 }
 
@@ -69,7 +71,7 @@ var foreign = map[string]bool{"log.dir": true, "log.dirs": true, "metadata.log.d
 func parse(args []string) (overrides []string, err error) {
 	for i := 0; i < len(args); i++ {
 		flag, value, hasValue := strings.Cut(args[i], "=")
-		needs := map[string]string{"--as": "a release, such as 2.8", "--override": "key=value"}[flag]
+		needs := map[string]string{"--brokers": "a number", "--as": "a release, such as 2.8", "--override": "key=value"}[flag]
 		switch {
 		case args[i] == "-h" || args[i] == "--help":
 			return nil, errHelp
@@ -81,11 +83,11 @@ func parse(args []string) (overrides []string, err error) {
 			i++
 			value = args[i]
 		}
-		if flag == "--as" {
-			value = "as=" + value
+		if flag != "--override" {
+			value = flag[2:] + "=" + value
 		}
 		if key, _, _ := strings.Cut(value, "="); foreign[strings.TrimSpace(key)] {
-			return nil, fmt.Errorf("%s cannot be set: this broker is alone, and its data is in a new directory, which it removes when it ends", key)
+			return nil, fmt.Errorf("%s cannot be set: this broker joins no other cluster, and its data is in a new directory, which it removes when it ends", key)
 		}
 		overrides = append(overrides, value)
 	}
@@ -114,7 +116,10 @@ func run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 		defer cancel()
 		control.Shutdown(closing) // a reset may be under way
 	}()
-	line := started{Bootstrap: b.Address(), Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
+	line := started{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
+	for _, each := range b.Brokers() {
+		line.Brokers[each.Broker().NodeID] = each.Address()
+	}
 	for _, l := range b.Broker().Config().Broker().HTTPListeners {
 		line.Listeners[l.Name] = b.Address(l.Name)
 	}

@@ -1,0 +1,85 @@
+package brokertest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/txn"
+)
+
+// maxAhead is how far the clock can be ahead of the system's.
+const maxAhead = 100 * 365 * 24 * time.Hour
+
+// settleTimeout is how long an Advance waits for one write of a coordinator. That takes so long only while too few
+// replicas are in sync.
+const settleTimeout = 30 * time.Second
+
+// Now returns the time of the brokers: that of the system, plus all that Advance has added since the start or the last Reset.
+func (b *Broker) Now() time.Time { return b.clock.Load().Now() }
+
+// Advance moves the clock of the brokers forward. What is due in that time happens in the order of its times, and has
+// happened when Advance returns: retention and compaction, timeouts of sessions, rebalances, transactions and the locks of
+// share groups, and the expiry of offsets, transactional ids, producer ids, tokens and SASL sessions.
+//
+// The clocks of clients do not move. So members of groups lose their sessions although they run, and records that clients
+// write afterwards have old timestamps.
+func (b *Broker) Advance(d time.Duration) {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	b.fail(b.advance(d))
+}
+
+func (c *cluster) advance(d time.Duration) (err error) {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	moved := c.clock.Load()
+	if d < 0 || d > maxAhead-time.Until(moved.Now()) {
+		return errors.New("the clock moves only forward, by 100 years at most")
+	}
+	settle := func() {
+		if err == nil {
+			ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+			defer cancel()
+			err = c.settle(ctx)
+		}
+	}
+	// The coordinators have told the clock of their checks. Those of the logs are added here, with the present settings.
+	var failed error
+	for _, b := range c.running() {
+		logs, settings := b.Broker().Parts().Logs, b.Broker().Config().Broker()
+		defer moved.OnAdvance(settings.Log.RetentionCheckInterval, logs.RunRetention)()
+		defer moved.OnAdvance(settings.Log.ProducerIDExpirationCheckInterval, logs.RunProducerExpiration)()
+		defer moved.OnAdvance(settings.Cleaner.Backoff, func() { failed = cmp.Or(failed, logs.RunCompaction(context.Background())) })()
+	}
+	settle()
+	moved.Advance(d, settle)
+	return errors.Join(err, failed, awaitMetadata(context.Background(), c.running()))
+}
+
+// settle waits until the coordinators have written what they have decided, and the markers of these transactions.
+func (c *cluster) settle(ctx context.Context) error {
+	for _, b := range c.running() {
+		parts := b.Broker().Parts()
+		err := until(ctx, func() error {
+			if !parts.Transactions.Idle() {
+				return fmt.Errorf("the transaction coordinator of broker %d is still writing", b.id())
+			}
+			ending, _ := parts.Transactions.List(func(d *txn.Description) bool { return d.State == txn.PrepareAbort })
+			if len(ending) > 0 {
+				return fmt.Errorf("transaction %s is still being aborted", ending[0].TransactionalID)
+			}
+			if !parts.Groups.Idle() {
+				return fmt.Errorf("the group coordinator of broker %d is still writing", b.id())
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package brokertest
+
+import (
+	"io/fs"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// disk is the file system under the logs of a broker: the operating system's, without syncs. A test can make it full.
+type disk struct {
+	log.OS
+	full atomic.Bool
+}
+
+// Usage reports no free space while the disk is full. The broker then refuses records, as it does on a real disk.
+func (d *disk) Usage(name string) (total, usable int64, err error) {
+	if d.full.Load() {
+		return 1 << 30, 0, nil
+	}
+	return d.OS.Usage(name)
+}
+
+// OpenFile implements [log.FS].
+func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (log.File, error) {
+	f, err := d.OS.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f}, nil
+}
+
+// SyncDir implements [log.FS].
+func (*disk) SyncDir(string) error { return nil }
+
+// SyncAll hides that of the operating system.
+func (*disk) SyncAll(string) error { return nil }
+
+type unsyncedFile struct{ log.File }
+
+// Sync implements [log.File].
+func (unsyncedFile) Sync() error { return nil }

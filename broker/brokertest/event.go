@@ -1,0 +1,183 @@
+package brokertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// EventKind says what happens in an [Event].
+type EventKind string
+
+// The kinds of events, and the fields of [Event] that each takes. Those with a leader, a coordinator or replicas need a
+// cluster.
+const (
+	// NewLeader makes another in-sync replica the preferred leader of Partition of Topic, and elects it: Broker, if that is set.
+	NewLeader EventKind = "newLeader"
+	// BrokerDown stops Broker cleanly. In a cluster more than half of the brokers have to stay.
+	BrokerDown EventKind = "brokerDown"
+	// BrokerUp starts Broker again, with its data and on its ports, and waits until its replicas are in sync.
+	BrokerUp EventKind = "brokerUp"
+	// CoordinatorMoves gives Group or TransactionalID another coordinator: Broker, if that is set.
+	CoordinatorMoves EventKind = "coordinatorMoves"
+	// ReplicasOutOfSync stops the followers on Broker, and takes it out of every ISR that has another member.
+	ReplicasOutOfSync EventKind = "replicasOutOfSync"
+	// ReplicasInSync lets the followers on Broker copy again, and waits until they are in sync.
+	ReplicasInSync EventKind = "replicasInSync"
+	// DiskFull leaves Broker no space for records. Producers get KAFKA_STORAGE_ERROR; reading and commits of offsets go on.
+	DiskFull EventKind = "diskFull"
+	// DiskFreed ends DiskFull on Broker.
+	DiskFreed EventKind = "diskFreed"
+	// SessionExpires removes the members of Group: those with ClientID, if that is set.
+	SessionExpires EventKind = "sessionExpires"
+	// ProducerFenced gives TransactionalID to a new producer, which aborts an open transaction.
+	ProducerFenced EventKind = "producerFenced"
+	// TransactionAborted has the coordinator abort the open transaction of TransactionalID, as after its timeout.
+	TransactionAborted EventKind = "transactionAborted"
+)
+
+// Event is something that happens to a cluster. [Broker.Cause] brings the brokers into that state, so that clients get
+// the answers of the state and not made-up ones.
+type Event struct {
+	Kind            EventKind `json:"event"`
+	Broker          int32     `json:"broker,omitempty"` // id; if the event happens to a broker, the first one by default
+	Topic           string    `json:"topic,omitempty"`
+	Partition       int32     `json:"partition,omitempty"`
+	Group           string    `json:"group,omitempty"`
+	ClientID        string    `json:"clientId,omitempty"`
+	TransactionalID string    `json:"transactionalId,omitempty"`
+}
+
+// noBroker is the result of an event that is not about a broker.
+const noBroker = -1
+
+// eventKinds has the fields of each kind, by their names in JSON, and what causes it.
+var eventKinds = map[EventKind]struct {
+	needs, takes string
+	cause        func(*cluster, context.Context, Event) (broker int32, err error)
+}{
+	NewLeader:          {"topic", "partition broker", (*cluster).newLeader},
+	BrokerDown:         {"", "broker", onBroker((*Broker).goDown)},
+	BrokerUp:           {"", "broker", onBroker((*Broker).comeUp)},
+	CoordinatorMoves:   {"", "group transactionalId broker", (*cluster).moveCoordinator},
+	ReplicasOutOfSync:  {"", "broker", onBroker((*Broker).fallBehind)},
+	ReplicasInSync:     {"", "broker", onBroker((*Broker).catchUp)},
+	DiskFull:           {"", "broker", onBroker(func(b *Broker, _ context.Context) error { return b.setDiskFull(true) })},
+	DiskFreed:          {"", "broker", onBroker(func(b *Broker, _ context.Context) error { return b.setDiskFull(false) })},
+	SessionExpires:     {"group", "clientId", (*cluster).expireSessions},
+	ProducerFenced:     {"transactionalId", "", (*cluster).fenceProducer},
+	TransactionAborted: {"transactionalId", "", (*cluster).abortTransaction},
+}
+
+// Cause makes an event happen, and returns when it has and all running brokers know of it. The result is the id of the new
+// leader or coordinator, or of the broker to which the event happened, else -1. An event that is not possible fails the
+// test. SessionExpires needs a listener without TLS and login.
+//
+//	b.Cause(brokertest.Event{Kind: brokertest.NewLeader, Topic: "orders"})
+func (b *Broker) Cause(e Event) (broker int32) {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	broker, err := b.cause(context.Background(), e)
+	b.fail(err)
+	return broker
+}
+
+func (c *cluster) cause(ctx context.Context, e Event) (broker int32, err error) {
+	kind, ok := eventKinds[e.Kind]
+	if !ok {
+		return noBroker, fmt.Errorf("there is no event %q; the events are %v", e.Kind, slices.Sorted(maps.Keys(eventKinds)))
+	}
+	for field, isSet := range map[string]bool{"broker": e.Broker != 0, "topic": e.Topic != "", "partition": e.Partition != 0,
+		"group": e.Group != "", "clientId": e.ClientID != "", "transactionalId": e.TransactionalID != ""} {
+		switch {
+		case field == kind.needs && !isSet:
+			return noBroker, fmt.Errorf("%s needs %s", e.Kind, field)
+		case field != kind.needs && isSet && !slices.Contains(strings.Fields(kind.takes), field):
+			return noBroker, fmt.Errorf("%s has no %s", e.Kind, field)
+		}
+	}
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if len(c.running()) == 0 && e.Kind != BrokerUp {
+		return noBroker, errors.New("no broker runs")
+	}
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
+	if err = awaitMetadata(ctx, c.running()); err == nil {
+		broker, err = kind.cause(c, ctx, e)
+	}
+	if err != nil {
+		return noBroker, fmt.Errorf("%s: %w", e.Kind, err)
+	}
+	return broker, awaitMetadata(ctx, c.running())
+}
+
+// onBroker returns what causes an event that happens to one broker.
+func onBroker(f func(*Broker, context.Context) error) func(*cluster, context.Context, Event) (int32, error) {
+	return func(c *cluster, ctx context.Context, e Event) (int32, error) {
+		b := c.brokers[0]
+		if e.Broker != 0 {
+			if b = c.broker(e.Broker); b == nil {
+				return noBroker, fmt.Errorf("there is no broker %d", e.Broker)
+			}
+		}
+		return b.id(), f(b, ctx)
+	}
+}
+
+// broker returns the broker with an id, or nil.
+func (c *cluster) broker(id int32) *Broker {
+	for _, b := range c.brokers {
+		if b.id() == id {
+			return b
+		}
+	}
+	return nil
+}
+
+var (
+	errStopped = errors.New("the broker is down")
+	errAlone   = errors.New("this needs a cluster: start three brokers")
+)
+
+func (b *Broker) goDown(ctx context.Context) error {
+	switch {
+	case b.stopped.Load():
+		return errStopped
+	case len(b.brokers) > 1 && 2*(len(b.running())-1) <= len(b.brokers):
+		return errors.New("more than half of the brokers have to stay, or the cluster has no controller")
+	}
+	if err := b.halt(); err != nil {
+		return err
+	}
+	return b.awaitRunning(ctx)
+}
+
+func (b *Broker) comeUp(ctx context.Context) error {
+	if !b.stopped.Load() {
+		return errors.New("the broker runs")
+	}
+	if err := b.halt(); err != nil { // after Stop its ports are not known yet
+		return err
+	}
+	if err := b.resume(); err != nil {
+		return err
+	}
+	if err := b.awaitRunning(ctx); err != nil || b.lagging.Load() || b.disk.full.Load() {
+		return err
+	}
+	return b.awaitInSync(ctx)
+}
+
+func (b *Broker) setDiskFull(full bool) error {
+	if b.stopped.Load() {
+		return errStopped
+	}
+	b.disk.full.Store(full)
+	b.Broker().Parts().Logs.RunSpaceCheck()
+	return nil
+}

@@ -1,0 +1,144 @@
+package brokertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// store returns the metadata store of a running broker.
+func (c *cluster) store() metadata.Store { return c.running()[0].Store() }
+
+func (c *cluster) newLeader(ctx context.Context, e Event) (int32, error) {
+	return c.moveLeader(ctx, protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Broker)
+}
+
+// moveLeader gives a partition another leader: the broker to, or any other in-sync replica for 0.
+func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to int32) (int32, error) {
+	if len(c.brokers) == 1 {
+		return noBroker, errAlone
+	}
+	p := c.store().Image().Partition(tp)
+	if p == nil {
+		return noBroker, fmt.Errorf("there is no partition %v", tp)
+	}
+	candidates := c.successors(p)
+	switch {
+	case len(candidates) == 0:
+		return noBroker, fmt.Errorf("%v has no in-sync replica but its leader", tp)
+	case to == 0:
+		to = candidates[0]
+	case !slices.Contains(candidates, to):
+		return noBroker, fmt.Errorf("broker %d cannot become the leader of %v: it is %d, and the other in-sync replicas are %v", to, tp, p.Leader, candidates)
+	}
+	return to, c.elect(ctx, map[protocol.TopicPartition]int32{tp: to})
+}
+
+// successors returns the replicas that can take over a partition from its leader.
+func (c *cluster) successors(p *metadata.Partition) []int32 {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool {
+		b := c.broker(id)
+		return id == p.Leader || !p.InISR(id) || b == nil || b.stopped.Load() || b.lagging.Load()
+	})
+}
+
+// elect makes brokers the preferred leaders of partitions and elects them, as an administrator would. It waits until all
+// brokers know.
+func (c *cluster) elect(ctx context.Context, leaders map[protocol.TopicPartition]int32) error {
+	err := until(ctx, func() error {
+		var reorder metadata.AlterReassignments
+		var election metadata.ElectLeaders
+		for tp, to := range leaders {
+			if p := c.store().Image().Partition(tp); p != nil && p.Leader != to {
+				others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == to })
+				reorder.Reassignments = append(reorder.Reassignments, metadata.Reassignment{TopicPartition: tp, Replicas: append([]int32{to}, others...)})
+				election.Partitions = append(election.Partitions, tp)
+			}
+		}
+		if len(election.Partitions) == 0 {
+			return nil
+		}
+		if err := firstError(c.store().AlterPartitionReassignments(ctx, reorder)); err != nil {
+			return err
+		}
+		return firstError(c.store().ElectLeaders(ctx, election))
+	})
+	if err != nil {
+		return err
+	}
+	return awaitMetadata(ctx, c.running())
+}
+
+func firstError(results []metadata.PartitionResult, err error) error {
+	for _, r := range results {
+		if err == nil && r.Err != nil {
+			err = fmt.Errorf("%v: %w", r.TopicPartition, r.Err)
+		}
+	}
+	return err
+}
+
+// fallBehind stops the followers of a broker. Their leaders would wait for replica.lag.time.max.ms before they shrink the
+// ISR, so fallBehind asks the controller for it in their name.
+func (b *Broker) fallBehind(ctx context.Context) error {
+	if len(b.brokers) == 1 {
+		return errAlone
+	}
+	b.lagging.Store(true)
+	return until(ctx, func() error {
+		leaders, changes := map[protocol.TopicPartition]int32{}, map[int32][]metadata.ISRChange{}
+		image := b.store().Image()
+		for t := range image.Topics() {
+			for i, p := range t.Partitions {
+				switch successors := b.successors(p); {
+				case !p.InISR(b.id()) || p.Leader == metadata.NoLeader:
+				case p.Leader != b.id():
+					change := metadata.ISRChange{TopicID: t.ID, Partition: int32(i), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Recovery: p.Recovery}
+					for _, id := range p.ISR {
+						if id != b.id() {
+							change.ISR = append(change.ISR, metadata.ISRMember{Broker: id, Epoch: -1})
+						}
+					}
+					changes[p.Leader] = append(changes[p.Leader], change)
+				case len(successors) > 0:
+					leaders[protocol.TopicPartition{Topic: t.Name, Partition: int32(i)}] = successors[0]
+				}
+			}
+		}
+		if len(leaders)+len(changes) == 0 {
+			return nil
+		}
+		errs := []error{errors.New("the broker is still in sync")}
+		for id, partitions := range changes {
+			_, err := b.broker(id).Store().AlterPartition(ctx, metadata.AlterPartition{Broker: id, Epoch: image.Broker(id).Epoch, Partitions: partitions})
+			errs = append(errs, err)
+		}
+		return errors.Join(append(errs, b.elect(ctx, leaders))...)
+	})
+}
+
+func (b *Broker) catchUp(ctx context.Context) error {
+	if b.stopped.Load() {
+		return errStopped
+	}
+	b.lagging.Store(false)
+	return b.awaitInSync(ctx)
+}
+
+// awaitInSync waits until the broker is in the ISR of all its partitions that have a leader.
+func (b *Broker) awaitInSync(ctx context.Context) error {
+	return until(ctx, func() error {
+		for t := range b.Store().Image().Topics() {
+			for i, p := range t.Partitions {
+				if p.Leader != metadata.NoLeader && p.HasReplica(b.id()) && !p.InISR(b.id()) {
+					return fmt.Errorf("broker %d is not in sync in %s-%d", b.id(), t.Name, i)
+				}
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,62 @@
+package brokertest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/broker/clock"
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+)
+
+// Reset replaces the brokers by empty ones on the same ports: without topics, groups, dynamic settings, rules and the
+// effects of events, and with the system's time. Clients lose their connections and have to connect again.
+func (b *Broker) Reset() {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	b.fail(b.reset())
+}
+
+// reset can be called again after an error.
+func (c *cluster) reset() error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	var dirs []string
+	for _, b := range c.brokers {
+		metadataDir, err := server.MetadataDir(b.Broker().Config())
+		if err != nil {
+			return err
+		}
+		dirs = append(append(dirs, b.Broker().Config().Broker().LogDirs...), metadataDir)
+	}
+	for _, dir := range dirs {
+		if inside, err := filepath.Rel(c.own, dir); err != nil || !filepath.IsLocal(inside) {
+			return fmt.Errorf("%s is not a directory of the test, so a reset does not empty it", dir)
+		}
+	}
+	c.rules.removeAll()
+	c.recorder.forget()
+	if err := c.each((*Broker).halt); err != nil {
+		return err
+	}
+	for _, b := range c.brokers {
+		b.lagging.Store(false)
+		b.disk.full.Store(false)
+	}
+	c.clock.Store(new(clock.Clock))
+	var errs []error
+	for _, dir := range slices.Compact(dirs) {
+		entries, err := os.ReadDir(dir)
+		errs = append(errs, err)
+		for _, entry := range entries {
+			errs = append(errs, os.RemoveAll(filepath.Join(dir, entry.Name())))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return c.startAll((*Broker).resume)
+}

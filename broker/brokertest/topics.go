@@ -1,0 +1,147 @@
+package brokertest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Topic is a topic with which a test begins.
+type Topic struct {
+	Name       string            `json:"name"`
+	Partitions int32             `json:"partitions,omitempty"` // num.partitions
+	Replicas   int16             `json:"replicas,omitempty"`   // default.replication.factor
+	Configs    map[string]string `json:"configs,omitempty"`
+	Records    []Record          `json:"records,omitempty"` // those of one partition are written in this order
+}
+
+// Record is a record of a [Topic].
+type Record struct {
+	Key, Value []byte            // nil is null
+	Headers    map[string]string // written in the order of their names
+	Partition  *int32            // by the key, as Apache Kafka's producer chooses it; 0 without a key
+	Timestamp  time.Time         // the time of the brokers
+}
+
+type recordJSON struct {
+	Key         json.RawMessage   `json:"key"`
+	Value       json.RawMessage   `json:"value"`
+	KeyBase64   []byte            `json:"keyBase64"`
+	ValueBase64 []byte            `json:"valueBase64"`
+	Headers     map[string]string `json:"headers"`
+	Partition   *int32            `json:"partition"`
+	TimestampMs *int64            `json:"timestampMs"`
+}
+
+// UnmarshalJSON implements [json.Unmarshaler]. docs/testing.md describes the form.
+func (r *Record) UnmarshalJSON(b []byte) error {
+	var read recordJSON
+	if err := decodeStrictly(b, &read); err != nil {
+		return err
+	}
+	key, keyErr := bytesOf("key", read.Key, read.KeyBase64)
+	value, valueErr := bytesOf("value", read.Value, read.ValueBase64)
+	*r = Record{Key: key, Value: value, Headers: read.Headers, Partition: read.Partition}
+	if read.TimestampMs != nil {
+		r.Timestamp = time.UnixMilli(*read.TimestampMs)
+	}
+	return errors.Join(keyErr, valueErr)
+}
+
+// bytesOf returns the bytes of a key or value: those of a string, the compact text of other JSON, or the binary ones.
+func bytesOf(name string, value json.RawMessage, binary []byte) ([]byte, error) {
+	switch {
+	case value != nil && binary != nil:
+		return nil, fmt.Errorf("a record has either %[1]s or %[1]sBase64", name)
+	case value == nil || string(value) == "null":
+		return binary, nil
+	case value[0] == '"':
+		var text string
+		err := json.Unmarshal(value, &text)
+		return []byte(text), err
+	}
+	var compact bytes.Buffer
+	err := json.Compact(&compact, value)
+	return compact.Bytes(), err
+}
+
+// CreateTopics creates topics and writes their records. A topic that exists fails the test. The brokers need a listener
+// without TLS and login.
+func (b *Broker) CreateTopics(topics ...Topic) {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	b.fail(b.createTopics(context.Background(), topics))
+}
+
+func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
+	client, err := b.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if len(topics) == 0 {
+		return errors.New("no topics are given")
+	}
+	var records []*kgo.Record
+	for _, t := range topics {
+		own, err := t.records(cmp.Or(t.Partitions, b.Broker().Config().Broker().Topics.NumPartitions), b.Now())
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", t.Name, err)
+		}
+		records = append(records, own...)
+	}
+	for _, t := range topics {
+		configs := map[string]*string{}
+		for key, value := range t.Configs {
+			configs[key] = &value
+		}
+		if created, err := kadm.NewClient(client).CreateTopic(ctx, cmp.Or(t.Partitions, -1), cmp.Or(t.Replicas, -1), configs, t.Name); err != nil {
+			return fmt.Errorf("create topic %s: %w %s", t.Name, err, created.ErrMessage)
+		}
+	}
+	if err := awaitMetadata(ctx, b.running()); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer does not give up what it has sent
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("write the records: %w", err)
+	}
+	return nil
+}
+
+// records returns the records of a topic with so many partitions.
+func (t Topic) records(partitions int32, now time.Time) ([]*kgo.Record, error) {
+	if t.Partitions < 0 || t.Replicas < 0 {
+		return nil, errors.New("partitions and replicas are not negative")
+	}
+	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(t.Name)
+	var records []*kgo.Record
+	for i, r := range t.Records {
+		record := &kgo.Record{Topic: t.Name, Key: r.Key, Value: r.Value, Timestamp: cmp.Or(r.Timestamp, now)}
+		for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
+			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(r.Headers[name])})
+		}
+		if r.Partition != nil {
+			record.Partition = *r.Partition
+		} else if r.Key != nil {
+			record.Partition = int32(byKey.Partition(record, int(partitions)))
+		}
+		if record.Partition < 0 || record.Partition >= partitions {
+			return nil, fmt.Errorf("record %d is for partition %d of %d", i, record.Partition, partitions)
+		}
+		records = append(records, record)
+	}
+	return records, nil
+}
