@@ -6,7 +6,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(GOFLAGS))
 race: export CGO_ENABLED := 1
 
-.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short robustness robustness-short interop interop-short interop-apache bench bench-image bench-cluster bench-zookeeper bench-short crash crash-short kafkadisk
+.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short robustness robustness-short interop interop-short interop-apache bench bench-image bench-cluster bench-zookeeper bench-short bench-test-broker crash crash-short kafkadisk
 
 CONFORMANCE_FLAGS ?=
 INTEROP_FLAGS ?=
@@ -52,6 +52,9 @@ bench-zookeeper: ## the controller of three brokers on ZooKeeper with 5,000 part
 
 bench-short: ## the same, a few minutes long
 	go run ./tests/bench -warm 10s -measure 3s -partitions 1000 -fill 0.5 $(BENCH_FLAGS)
+
+bench-test-broker: ## package brokertest beside franz-go's kfake: start, heap, first produce, 100,000 records, reset
+	go test -run '^$$' -bench SideBySide -benchtime 1x ./tests/bench/testbroker
 
 CRASH := go run ./tests/faults -brokers 1 -disks 2 -only kill,tear -rate 1000 -calm 1500ms
 
