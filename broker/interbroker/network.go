@@ -224,7 +224,8 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 			return nil, "", err
 		}
 		s.Conn = t
-		if n.opts.Secret == nil && len(t.ConnectionState().PeerCertificates) > 0 {
+		// With SASL the login decides on the principal, as on the listeners for clients.
+		if n.opts.Secret == nil && a.Gate() == nil && len(t.ConnectionState().PeerCertificates) > 0 {
 			if s.principal, err = a.CertificatePrincipal(t.ConnectionState()); err != nil {
 				return nil, "", err
 			}

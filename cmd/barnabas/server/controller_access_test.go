@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
@@ -87,7 +88,8 @@ func (c *controllers) startAs(t *testing.T, i int, user string) (s *server.Serve
 // connect opens a stream to a node as another node would that logs in as user.
 func (c *controllers) connect(t *testing.T, i int, user string) (net.Conn, error) {
 	t.Helper()
-	dialer, err := interbroker.NewDialer(c.config(t, i, user), "CONTROLLER", config.SaslPlaintext, nil)
+	settings := c.config(t, i, user)
+	dialer, err := interbroker.NewDialer(settings, "CONTROLLER", settings.Broker().Metadata.ControllerProtocol, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,4 +280,22 @@ func (c *controllers) whileAlone(t *testing.T, i int) {
 	}
 	c.refuses(t, i, "alice")
 	c.refuses(t, i, "helper")
+}
+
+// With SASL_SSL the login decides on the principal, also if the listener asks for a certificate.
+func TestControllerListenerWithSASLTakesCertificates(t *testing.T) {
+	ca, err := tlsconf.NewDevCA("ca", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "node", Hosts: []string{"127.0.0.1"}, Server: true, Client: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := newControllers(t, 1, "listener.security.protocol.map=CONTROLLER:SASL_SSL", "listener.name.controller.ssl.client.auth=required",
+		"ssl.keystore.type=PEM", "ssl.keystore.key="+string(pair.Key), "ssl.keystore.certificate.chain="+string(pair.Chain),
+		"ssl.truststore.type=PEM", "ssl.truststore.certificates="+string(ca.Certificate()), "super.users=User:node;User:CN=node")
+	c.start(t, 0)
+	c.eventuallyConnects(t, 0, "node")
+	c.refuses(t, 0, "alice")
 }
