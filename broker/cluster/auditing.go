@@ -199,13 +199,13 @@ func changesOf(msg kmsg.Request) []audit.Change {
 				}
 				parts = append(parts, part.Type+"="+name)
 			}
-			entity := strings.Join(parts, ",")
+			entity := fmt.Sprintf("Quota:%.1000s", strings.Join(parts, ",")) // cut, because each change repeats it
 			for _, op := range e.Ops {
 				what := fmt.Sprintf("%s=%v", op.Key, op.Value)
 				if op.Remove {
 					what = "remove " + op.Key
 				}
-				add("Quota:"+entity, what)
+				add(entity, what)
 			}
 		}
 	case *kmsg.WriteTxnMarkersRequest:

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -94,7 +95,7 @@ var fetches = sync.Pool{New: func() any { return new(fetch) }}
 func (h *Handlers) HandleFetch(r *server.Request) {
 	f := fetches.Get().(*fetch)
 	f.h, f.c, f.r = h, request.ClientOf(r), r
-	if err := f.req.Decode(r.Version, r.Body, h.Sockets.Memory.DecodeLimit()); err != nil {
+	if err := f.decode(); err != nil {
 		f.release()
 		r.HangUp(err)
 		return
@@ -116,6 +117,18 @@ func (h *Handlers) HandleFetch(r *server.Request) {
 	}
 	f.req.Reset()
 	f.look()
+}
+
+// decode decodes the request, and applies the server's limit on long names to it.
+func (f *fetch) decode() error {
+	if err := f.req.Decode(f.r.Version, f.r.Body, f.h.Sockets.Memory.DecodeLimit()); err != nil {
+		return err
+	}
+	repeated := 0
+	for i := range f.req.Topics {
+		repeated += schema.Repeated(len(f.req.Topics[i].Name), len(f.req.Topics[i].Partitions))
+	}
+	return f.r.CheckRepeated(repeated)
 }
 
 func (f *fetch) release() {

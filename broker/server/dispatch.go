@@ -65,6 +65,9 @@ func (r *Request) decode() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := r.CheckRepeated(estimate.RepeatedBytes); err != nil {
+		return err
+	}
 	memory := int64(estimate.MemoryBytes + len(r.Body))
 	if work := memory + elementMemory*int64(estimate.Elements); work > max(memoryLimit, minRequestMemory) {
 		return fmt.Errorf("%d elements would take some %d MiB to answer", estimate.Elements, work>>20)
@@ -82,6 +85,18 @@ func (r *Request) decode() (err error) {
 	}
 	r.Msg.SetVersion(r.Version)
 	return r.Msg.ReadFrom(append([]byte(nil), r.Body...))
+}
+
+// maxRepeatedNames is how many bytes the long names of a small request may take if each is repeated for all its elements.
+const maxRepeatedNames = 16 << 20
+
+// CheckRepeated returns an error if a request has very long names with very many elements below them; see
+// [schema.Repeated]. A megabyte could otherwise stand for gigabytes of error messages and audit events.
+func (r *Request) CheckRepeated(bytes int) error {
+	if bytes > max(maxRepeatedNames, 4*len(r.Body)) {
+		return fmt.Errorf("its long names would take %d MiB if they were repeated for each of their elements", bytes>>20)
+	}
+	return nil
 }
 
 // acquireMemory waits until there is memory for a request that the reading goroutine has read. First it sends the

@@ -48,8 +48,16 @@ type Limits struct {
 type Estimate struct {
 	MemoryBytes   int // at most allocated by kmsg's ReadFrom, the body itself not counted
 	Elements      int // of all arrays together
+	RepeatedBytes int // see [Repeated]; of all names together
 	TrailingBytes int // left over behind the last field; Apache ignores them, and so does kmsg
 }
+
+// ordinaryNameBytes is more than the name of a topic can have.
+const ordinaryNameBytes = 256
+
+// Repeated returns how many bytes it takes to repeat a name for each of the elements that belong to it, such as the
+// partitions of a topic, as messages and audit events do. Only the part of a name counts that is longer than ordinary.
+func Repeated(nameBytes, elements int) int { return max(0, nameBytes-ordinaryNameBytes) * elements }
 
 // Check walks the body of a request, which begins after the request header. It returns an error if the body cannot be
 // decoded, and otherwise an estimate of what decoding costs. It allocates nothing unless it refuses the body. Its
@@ -100,6 +108,7 @@ type walker struct {
 
 	memory, memoryMax int
 	elements          int
+	repeated          int
 
 	err   error
 	field string
@@ -117,7 +126,7 @@ func (w *walker) message(m *Message) (Estimate, error) {
 	if !w.allocate(int(m.GoSize)) || !w.fields(m.Fields) {
 		return Estimate{}, &FieldError{Message: m.Name, Version: w.version, Field: w.field, Pos: w.pos, Err: w.err}
 	}
-	return Estimate{MemoryBytes: w.memory, Elements: w.elements, TrailingBytes: w.remaining()}, nil
+	return Estimate{MemoryBytes: w.memory, Elements: w.elements, RepeatedBytes: w.repeated, TrailingBytes: w.remaining()}, nil
 }
 
 // Costs of kmsg's unknown tags: a map in each struct that has any, and its slots. The
@@ -210,15 +219,21 @@ func (w *walker) length(f *Field, wide bool) (int, bool) {
 
 // fields walks the fields of one struct and its tag section.
 func (w *walker) fields(fields []Field) bool {
+	longest, elementsBefore := 0, w.elements
 	for i := range fields {
 		f := &fields[i]
 		if !f.Versions.Contain(w.version) || f.Tagged.Contain(w.version) {
 			continue
 		}
+		at := w.pos
 		if !w.value(f) {
 			return false
 		}
+		if f.Kind == String && !f.Array && f.Name != "SubscribedTopicRegex" { // a pattern is long, and names nothing
+			longest = max(longest, w.pos-at)
+		}
 	}
+	w.repeated += Repeated(longest, w.elements-elementsBefore)
 	return !w.flexible || w.tags(fields)
 }
 
