@@ -117,7 +117,7 @@ func TestARefusedClientSeesTheAnswerWhateverElseItHasSent(t *testing.T) {
 
 func TestUnauthenticatedConnectionsShareAMemoryLimit(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
-	b.Broker().Server().LimitUnauthenticated(1000, 10_000)
+	b.Broker().Server().LimitUnauthenticated(1000, 20_000) // half of it for one address
 	begin := func() *wire {
 		w := dial(t, b)
 		w.conn.Write([]byte{0, 0, 15, 255}) // of 4 KiB
@@ -149,6 +149,42 @@ func TestUnauthenticatedConnectionsShareAMemoryLimit(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if resp := dial(t, b).authenticate("alice", "secret"); resp.ErrorCode != 0 {
+		t.Fatal(resp)
+	}
+}
+
+// Access tokens and Kerberos tickets need some of that memory, so one address must not get all of it.
+func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
+	const frame, limit = 4 << 10, 64 * 4 << 10
+	password := strings.Repeat("p", 3000)
+	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_long="`+password+`";`)...)
+	b.Broker().Server().LimitUnauthenticated(1000, limit)
+	b.Broker().Server().SetAuthTimeout(time.Hour)
+	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	for range limit / frame {
+		conn, err := other.Dial("tcp", b.Address())
+		if err != nil {
+			t.Skip("no second loopback address:", err)
+		}
+		defer conn.Close()
+		before := b.Broker().Unauthenticated()
+		conn.Write(append([]byte{0, 0, 15, 252, 0, 17, 0, 1}, make([]byte, 4000)...)) // not the whole frame
+		closed := make(chan struct{})
+		go func() {
+			conn.Read(make([]byte, 1))
+			close(closed)
+		}()
+		eventually(t, func() bool {
+			select {
+			case <-closed:
+				return true
+			default:
+				return b.Broker().Unauthenticated().Bytes > before.Bytes
+			}
+		})
+	}
+	if resp := dial(t, b).authenticate("long", password); resp.ErrorCode != 0 {
 		t.Fatal(resp)
 	}
 }

@@ -28,7 +28,7 @@ var allowed = map[string][]string{
 	"zkstore":     {"metadata", "acl", "protocol"},
 	"broker":      {"broker", "replication", "log", "metadata", "auth", "acl", "protocol", "platform"},
 
-	"broker/server":              {"log", "auth", "protocol", "platform"}, // knows a Handler, never the broker
+	"broker/server":              {"broker/places", "log", "auth", "protocol", "platform"}, // knows a Handler, never the broker
 	"broker/config":              {"log", "metadata", "protocol"},
 	"broker/request":             {"broker/clock", "broker/audit", "broker/config", "broker/quota", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/cluster":             {"broker/audit", "broker/config", "broker/loggers", "broker/quota", "broker/security", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},

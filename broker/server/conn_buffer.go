@@ -197,8 +197,8 @@ func (c *Conn) makeSmallRoom(size int) error {
 		return nil
 	}
 	room := min(size, max(2*have, maxPartial))
-	if !c.server.unauthenticated.takeMemory(room) {
-		return badFrame("unauthenticated clients hold all the memory that they may have")
+	if !c.server.unauthenticated.takeMemory(c.address(), room) {
+		return badFrame("the unauthenticated clients of this address hold all the memory that they may have")
 	}
 	bigger := make([]byte, room)
 	copy(bigger, c.buf[c.start:c.end])
@@ -284,7 +284,7 @@ func (c *Conn) releaseBuffers() {
 		PutBuffer(c.buf)
 	}
 	if c.charged > 0 {
-		c.server.unauthenticated.giveMemory(c.charged)
+		c.server.unauthenticated.giveMemory(c.address(), c.charged)
 		c.charged = 0
 	}
 	c.buf = nil

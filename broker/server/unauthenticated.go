@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/places"
 )
 
 // stalledAge is the time after which an unfinished authentication counts as stalled. A stalled client is closed to make
@@ -27,14 +28,13 @@ type unauthenticatedClients struct {
 	// auth.Peer.Aside.
 	processors *auth.Turns
 
-	memory atomic.Int64
-
 	shed    atomic.Int64 // connections closed to make room for others
 	refused atomic.Int64 // connections closed right after they were accepted
 
 	mu        sync.Mutex
 	listeners map[*Listener]*list.List  // of *Conn, the oldest first
 	addresses map[netip.Addr]*list.List // the same connections, by auth.NetworkOf
+	memory    places.Places[netip.Addr] // bytes of frames that have not arrived whole; likewise
 }
 
 // unauthenticatedLimits are those of a server; tests change them.
@@ -168,19 +168,34 @@ type Unauthenticated struct {
 // Unauthenticated returns what clients that have not authenticated use now, and how many of them were closed.
 func (s *Server) Unauthenticated() Unauthenticated {
 	u := s.unauthenticated
-	return Unauthenticated{Connections: u.count(), Bytes: u.memory.Load(), Refused: u.refused.Load(), Closed: u.shed.Load()}
+	return Unauthenticated{Connections: u.count(), Bytes: u.heldMemory(), Refused: u.refused.Load(), Closed: u.shed.Load()}
 }
 
-// takeMemory reports whether another n bytes may be held, and counts them.
-func (u *unauthenticatedClients) takeMemory(n int) bool {
-	if u.memory.Add(int64(n)) <= u.limits.bytes {
-		return true
+// takeMemory reports whether the clients of an address may hold another n bytes, and counts them. One network gets half
+// of the limit at most.
+func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
+	ip = auth.NetworkOf(ip)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.memory.Most = int(u.limits.bytes / 2)
+	if !u.memory.HasRoom(ip, n) {
+		return false
 	}
-	u.memory.Add(-int64(n))
-	return false
+	u.memory.Add(ip, n)
+	return true
 }
 
-func (u *unauthenticatedClients) giveMemory(n int) { u.memory.Add(-int64(n)) }
+func (u *unauthenticatedClients) giveMemory(ip netip.Addr, n int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.memory.Add(auth.NetworkOf(ip), -n)
+}
+
+func (u *unauthenticatedClients) heldMemory() int64 {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return int64(u.memory.Taken())
+}
 
 // acquireProcessor waits until a processor may work for the client, which has not authenticated.
 func (c *Conn) acquireProcessor() {
