@@ -196,10 +196,10 @@ func TestReplayCache(t *testing.T) {
 	authenticator := func(n int) []byte { return []byte{byte(n), byte(n >> 8), 7} }
 	fresh, full := 0, 0
 	for n := range 2000 {
-		switch c.check(authenticator(n), now, keep) {
+		switch c.check(Name{}, authenticator(n), now, keep) {
 		case replayFresh:
 			fresh++
-			if c.check(authenticator(n), now.Add(keep-1), keep) != replaySeen {
+			if c.check(Name{}, authenticator(n), now.Add(keep-1), keep) != replaySeen {
 				t.Fatal("it was forgotten early")
 			}
 		case replayFull:
@@ -209,7 +209,7 @@ func TestReplayCache(t *testing.T) {
 	if fresh != replayShards*4 || fresh+full != 2000 {
 		t.Fatalf("%d fresh, %d refused", fresh, full)
 	}
-	if got := c.check(authenticator(0), now.Add(keep), keep); got != replayFresh {
+	if got := c.check(Name{}, authenticator(0), now.Add(keep), keep); got != replayFresh {
 		t.Fatalf("after its time it is %v", got)
 	}
 }
@@ -378,4 +378,24 @@ func FuzzKeytab(f *testing.F) {
 			t.Fatal("no keys and no error")
 		}
 	})
+}
+
+// Every user of the realm can get a ticket for the service, and make authenticators without the KDC.
+func TestOneClientLeavesRoomForAuthenticatorsOfOthers(t *testing.T) {
+	kt := testKeytab(t, 18)
+	m := testMechanism(t, kt, func(o *Options) { o.Replays = newReplays(replayShards * 8) })
+	logIn := func(user string) error {
+		i := newInitiator(t, kt, 18)
+		i.ticket.CName.NameString, i.auth.CName.NameString = []string{user}, []string{user}
+		_, err := m.Start(auth.Peer{}).Step(i.request(t))
+		return err
+	}
+	for range replayShards * 8 * 3 {
+		logIn("mallory")
+	}
+	for _, user := range []string{"alice", "bob", "carl"} {
+		if err := logIn(user); err != nil {
+			t.Errorf("%s: %v", user, err)
+		}
+	}
 }

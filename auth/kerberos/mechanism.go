@@ -15,7 +15,8 @@ import (
 const (
 	// maxTokenBytes allows tickets with the authorization data of large directories.
 	maxTokenBytes = 62 << 10
-	// replayLimit bounds the authenticators that are remembered, about 60 bytes each.
+	// replayLimit bounds the authenticators of one client that are remembered, about 70 bytes each. All clients
+	// together have twice as many.
 	replayLimit = 500_000
 )
 

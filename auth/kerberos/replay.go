@@ -14,14 +14,21 @@ const replayShards = 16
 // same service share one Replays: an authenticator that was read off a listener without encryption
 // must not work on another listener either.
 type Replays struct {
-	limit  int // authenticators in one shard
+	limit  int // authenticators of one client in one shard; as many again are for the others
 	shards [replayShards]replayShard
 }
 
 type replayShard struct {
 	mu    sync.Mutex
-	until map[[16]byte]int64 // when it may be forgotten, in Unix nanoseconds
-	sweep int64              // when to delete the expired ones next
+	seen  map[[16]byte]remembered
+	of    map[uint64]int // how many of seen each client has; never zero
+	sweep int64          // when to delete the expired ones next
+}
+
+// remembered is what is kept of an authenticator.
+type remembered struct {
+	until  int64  // when it may be forgotten, in Unix nanoseconds
+	client uint64 // digest of the client's name
 }
 
 // replayVerdict is what is known of an authenticator.
@@ -39,35 +46,50 @@ func NewReplays() *Replays { return newReplays(replayLimit) }
 func newReplays(limit int) *Replays {
 	c := &Replays{limit: max(limit/replayShards, 1)}
 	for i := range c.shards {
-		c.shards[i].until = make(map[[16]byte]int64)
+		c.shards[i].seen, c.shards[i].of = map[[16]byte]remembered{}, map[uint64]int{}
 	}
 	return c
 }
 
 // check looks up an authenticator by the hash of its ciphertext, and remembers a new one for
 // keep. Call it last, for authenticators that are otherwise valid: then only clients that have a
-// ticket can fill the cache.
-func (c *Replays) check(ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
+// ticket can fill the cache. In a shard that has reached the limit, each client gets an eighth of
+// the room that is left.
+func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)
 	key := [16]byte(sum[:16])
 	shard := &c.shards[binary.BigEndian.Uint64(sum[16:])%replayShards]
 	at := now.UnixNano()
+	name := sha256.Sum256([]byte(from.String()))
+	client := binary.BigEndian.Uint64(name[:])
 	shard.mu.Lock()
 	defer shard.mu.Unlock()
-	if until, seen := shard.until[key]; seen && until > at {
-		return replaySeen
+	if r, seen := shard.seen[key]; seen {
+		if r.until > at {
+			return replaySeen
+		}
+		shard.forget(key)
 	}
 	if at >= shard.sweep {
-		for k, until := range shard.until {
-			if until <= at {
-				delete(shard.until, k)
+		for k, r := range shard.seen {
+			if r.until <= at {
+				shard.forget(k)
 			}
 		}
 		shard.sweep = at + int64(keep)/16
 	}
-	if len(shard.until) >= c.limit {
+	if free := 2*c.limit - len(shard.seen); free <= 0 || free <= c.limit && shard.of[client] >= max(1, free/8) {
 		return replayFull
 	}
-	shard.until[key] = at + int64(keep)
+	shard.seen[key] = remembered{at + int64(keep), client}
+	shard.of[client]++
 	return replayFresh
+}
+
+func (s *replayShard) forget(key [16]byte) {
+	client := s.seen[key].client
+	delete(s.seen, key)
+	if s.of[client]--; s.of[client] == 0 {
+		delete(s.of, client)
+	}
 }
