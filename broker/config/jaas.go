@@ -150,7 +150,7 @@ func (p *jaasParser) option() (JAASOption, error) {
 	}
 	o := JAASOption{Name: p.token.text}
 	if p.next(); !p.is('=') {
-		return JAASOption{}, p.fail("expected = behind option " + o.Name)
+		return JAASOption{}, p.fail("expected = behind the name of an option: put values with blanks in double quotes") // the word may be of a password
 	}
 	p.next()
 	if p.token.kind != jaasWord && p.token.kind != jaasQuoted {

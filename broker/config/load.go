@@ -305,10 +305,19 @@ func (l *loader) tell(k *Key, s Setting) {
 	}
 }
 
+// minKeyLineLength is the length from which an unknown key without a dot is taken for a line of a private key in PEM.
+const minKeyLineLength = 32
+
 // unknown reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
 // variable of a container image.
 func (l *loader) unknown(s Setting) {
 	if pluginKey(s.Name) || s.File == FromEnvironment {
+		return
+	}
+	if len(s.Name) >= minKeyLineLength && !strings.Contains(s.Name, ".") {
+		delete(l.c.static, s.Name) // so that nothing prints it
+		s.Name = ""
+		l.note(NoteUnknownKey, s, "unknown key, which may be a part of a secret. In a value of several lines, each line but the last ends with a backslash")
 		return
 	}
 	if what := removedKeys[s.Name]; what != "" {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf16"
@@ -161,7 +162,7 @@ func unescape(text []byte, decode func([]byte) ([]uint16, int)) (string, error) 
 		case 'u':
 			u, ok := hex4(text[i+1:])
 			if !ok {
-				return "", fmt.Errorf(`malformed \uxxxx escape in %q`, text)
+				return "", errors.New(`malformed \uxxxx escape: write a backslash as two`) // the text may be a password
 			}
 			units = append(units, u)
 			i += 4

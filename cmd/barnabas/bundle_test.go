@@ -53,6 +53,35 @@ func TestDebugBundleHasTheClusterAndNoPasswords(t *testing.T) {
 	}
 }
 
+// A bundle is most often made of a broker that does not start, for example because a secret is written in a wrong way.
+func TestDebugBundleHasNoSecretsOfWrongSettings(t *testing.T) {
+	const secret = "NotForStrangers"
+	t.Setenv(asProgram, "1")
+	t.Setenv("GORACE", "atexit_sleep_ms=0")
+	for name, setting := range map[string]string{
+		"a backslash":    `ssl.key.password=` + secret + `\user`,
+		"no quotes":      "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=my " + secret + ";",
+		"a key in lines": "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\n" + strings.Repeat(secret+"/", 4) + "\n-----END PRIVATE KEY-----",
+	} {
+		dir := t.TempDir()
+		properties, archive := filepath.Join(dir, "server.properties"), filepath.Join(dir, "debug.tar.gz")
+		settings := []string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+			"sasl.mechanism.inter.broker.protocol=PLAIN", "barnabas.admin.listener=", "log.dirs=" + dir, setting}
+		if err := os.WriteFile(properties, []byte(strings.Join(settings, "\n")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var output bytes.Buffer
+		if code := run([]string{"debug", "bundle", properties, "--log", os.DevNull, "-f", archive}, &output, &output); code != 0 {
+			t.Fatalf("%s: exit code %d: %s", name, code, output.String())
+		}
+		for file, text := range untar(t, archive) {
+			if strings.Contains(text, secret) {
+				t.Errorf("%s: %s has the secret", name, file)
+			}
+		}
+	}
+}
+
 func untar(t *testing.T, path string) map[string]string {
 	f, err := os.Open(path)
 	if err != nil {
