@@ -78,6 +78,8 @@ func (c *Config) weakHTTP(key string, l *Listener, add func(local bool, key, for
 	local, at := isLoopback(l.Host), net.JoinHostPort(l.Host, strconv.Itoa(l.Port))
 	if l.Protocol == Plaintext {
 		add(local, key, "the HTTP listener (%s) does not encrypt: passwords go over the network as they are", at)
+	} else {
+		c.weakTLS(l, l.Name+" ("+at+")", func(key, format string, args ...any) { add(local, key, format, args...) })
 	}
 	if c.HTTPAnonymous(l.Name) {
 		add(local, key, "the listener %s (%s) serves clients that have not logged in", l.Name, at)
@@ -111,17 +113,23 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 	}
 }
 
-// weakListener reports the weaknesses of one listener, and returns whether the listener authenticates its clients.
-func (c *Config) weakListener(l *Listener, add func(key, format string, args ...any)) (authenticates bool) {
+// settingsOf returns functions that give the value of a setting for a listener, and the key under which it is set.
+func (c *Config) settingsOf(l *Listener) (value, key func(name string) string) {
 	prefixed := listenerPrefix + lower(l.Name) + "."
-	at := l.Name + " (" + net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) + ")"
-	value := func(key string) string { v, _ := c.ListenerValue(l.Name, "", key); return v }
-	key := func(name string) string {
+	value = func(name string) string { v, _ := c.ListenerValue(l.Name, "", name); return v }
+	key = func(name string) string {
 		if c.IsSet(prefixed + name) {
 			return prefixed + name
 		}
 		return name
 	}
+	return value, key
+}
+
+// weakListener reports the weaknesses of one listener, and returns whether the listener authenticates its clients.
+func (c *Config) weakListener(l *Listener, add func(key, format string, args ...any)) (authenticates bool) {
+	at := l.Name + " (" + net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) + ")"
+	value, key := c.settingsOf(l)
 	optional := c.ListenerSwitch(l.Name, "barnabas.tls.optional.enable")
 	switch l.Protocol {
 	case Plaintext:
@@ -148,7 +156,7 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 		add(key("barnabas.tls.optional.enable"), "listener %s also serves clients without TLS", at)
 	}
 	if l.Protocol.TLS() {
-		c.weakTLS(l, at, value, key, add)
+		c.weakTLS(l, at, add)
 	}
 	if !l.Protocol.SASL() {
 		return authenticates
@@ -167,7 +175,8 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 // with modes that have known attacks.
 var weakCiphers = []string{"_RC4_", "_3DES_", "_CBC_", "TLS_RSA_", "SSL_RSA_"}
 
-func (c *Config) weakTLS(l *Listener, at string, value, key func(string) string, add func(key, format string, args ...any)) {
+func (c *Config) weakTLS(l *Listener, at string, add func(key, format string, args ...any)) {
+	value, key := c.settingsOf(l)
 	for _, version := range SplitCSV(value("ssl.enabled.protocols")) {
 		if version == "TLSv1" || version == "TLSv1.1" {
 			add(key("ssl.enabled.protocols"), "listener %s allows %s", at, version)

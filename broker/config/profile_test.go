@@ -107,3 +107,17 @@ func TestStrictProfileCoversControllers(t *testing.T) {
 		}
 	}
 }
+
+// A listener with SASL ignores ssl.client.auth without a prefix. One with HTTPS takes the certificate for a login.
+func TestStrictLooksAtTLSOfHTTPListeners(t *testing.T) {
+	for _, listener := range []string{"barnabas.http.listeners", "barnabas.console.listener", "barnabas.metrics.listener"} {
+		found := weaknesses(t, listener+"=HTTPS://:8443", "listeners=SASL_SSL://:9094", "security.inter.broker.protocol=SASL_SSL",
+			"sasl.mechanism.inter.broker.protocol=PLAIN", "ssl.truststore.location=",
+			"ssl.enabled.protocols=TLSv1.1,TLSv1.2", "listener.name.sasl_ssl.ssl.enabled.protocols=TLSv1.3")
+		for _, text := range []string{"every authority that this machine trusts", "allows TLSv1.1"} {
+			if !slices.ContainsFunc(found, func(w Weakness) bool { return strings.Contains(w.Text, text) }) {
+				t.Errorf("%s: %+v, want %s", listener, found, text)
+			}
+		}
+	}
+}
