@@ -212,7 +212,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	}
 	own, err := os.Hostname()
 	own = strings.ToLower(own)
-	return err == nil && own != "" && own != "localhost" && (host == own || strings.HasPrefix(host, own+"."))
+	return err == nil && own != "" && host == own // not with a domain behind it: that may be any site's
 }
 
 func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -112,10 +113,13 @@ func TestMetricsOfPartitionsComeWhenAskedFor(t *testing.T) {
 func TestRequestsOfOtherSitesAreRefused(t *testing.T) {
 	s := open(t, "127.0.0.1:0")
 	port := s.Address()[strings.LastIndexByte(s.Address(), ':'):]
+	machine, _ := os.Hostname()
 	for _, tt := range []struct {
 		header, value string
 		want          int
 	}{
+		{"Host", machine + port, 200},
+		{"Host", machine + ".example.com", 421}, // any site can have that name in its domain
 		{"Host", "localhost" + port, 200},
 		{"Host", "LOCALHOST", 200},
 		{"Host", "127.0.0.1" + port, 200},
