@@ -333,3 +333,19 @@ func TestTheFileIsBegunAgainWhenItIsMovedAway(t *testing.T) {
 		t.Errorf("mode %v", info.Mode())
 	}
 }
+
+// A name in a request may have 32 KB, and there are entries for thousands of names.
+func TestRepeatsKeepNoLongNames(t *testing.T) {
+	r, now := Repeats{Every: time.Minute, Most: 10}, time.Now()
+	long := strings.Repeat("n", 30_000)
+	for i, detail := range []string{long + "a", long + "b", long + "a"} {
+		if _, ok := r.Say("client", "kind", detail, now); ok != (i < 2) {
+			t.Errorf("line %d is written: %v", i, ok)
+		}
+	}
+	for l := range r.seen {
+		if len(l.detail) > 1000 {
+			t.Errorf("an entry has %d bytes", len(l.detail))
+		}
+	}
+}

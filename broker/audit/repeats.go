@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"crypto/sha256"
 	"hash/maphash"
 	"slices"
 	"sync"
@@ -45,6 +46,9 @@ type repeated struct {
 // variants in that time.
 const mostVariants = 16
 
+// maxDetailBytes is the length above which an entry has a digest of its detail.
+const maxDetailBytes = 512
+
 // other is the detail of the entry that collects the lines without an entry of their own. No caller passes it.
 const other = "\xff"
 
@@ -63,6 +67,10 @@ func (r *Repeats) Say(client, kind, detail string, now time.Time) (skipped int64
 
 // sayLocked is Say. It also returns the entry of the line, nil if the line has no entry of its own.
 func (r *Repeats) sayLocked(l line, now time.Time) (own *repeated, skipped int64, ok bool) {
+	if len(l.detail) > maxDetailBytes {
+		digest := sha256.Sum256([]byte(l.detail))
+		l.detail = string(digest[:])
+	}
 	e := r.entryLocked(&l, now)
 	if l.detail != other {
 		own = e

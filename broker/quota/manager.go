@@ -2,6 +2,8 @@ package quota
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"math"
 	"net/netip"
 	"slices"
@@ -87,9 +89,15 @@ func (m *Manager) SetLimits(l *Limits) { m.limits.Store(l) }
 // Limits returns the limits in force.
 func (m *Manager) Limits() *Limits { return m.limits.Load() }
 
+// maxClientIDBytes is the length above which a sensor has only the beginning and a digest of its client id.
+const maxClientIDBytes = 256
+
 // sensorOf returns the sensor for the key, and creates it if there is none. by is the client that needs it.
 func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	by.address = auth.NetworkOf(by.address)
+	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
+		*id = fmt.Sprintf("%s...%x", (*id)[:maxClientIDBytes], sha256.Sum256([]byte(*id)))
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s := m.sensors[key]; s != nil {

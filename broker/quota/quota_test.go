@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -295,6 +296,25 @@ func TestTheQuotaOfAnAddressIsFoundHoweverItIsSpelt(t *testing.T) {
 		l := limitsOf("connection_creation_rate", map[metadata.QuotaEntity]float64{{IP: named(spelt)}: 5})
 		if bound, ok := l.FindIP(ip); !ok || bound != 5 {
 			t.Errorf("%s: %v %v for %s", spelt, bound, ok, ip)
+		}
+	}
+}
+
+// A client id may have 32 KB, and there are sensors for thousands of ids, each for an hour.
+func TestSensorsKeepNoLongClientIDs(t *testing.T) {
+	m, now := NewManager(Options{}), time.Now()
+	m.SetLimits(limitsOf("producer_byte_rate", map[metadata.QuotaEntity]float64{entity("-", "*"): 1000}))
+	long := strings.Repeat("n", 30_000)
+	for _, id := range []string{long + "a", long + "b", long + "a"} {
+		m.Record(Produce, "alice", id, 1, now)
+	}
+	usages := m.Usages(now)
+	if len(usages) != 2 {
+		t.Errorf("%d sensors for two ids", len(usages))
+	}
+	for _, u := range usages {
+		if n := len(u.Entity.ClientID.Name); n > 1000 {
+			t.Errorf("a sensor has %d bytes of its id", n)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -14,6 +15,20 @@ type Client struct {
 	SoftwareVersion string
 	Address         string
 	Port            string
+}
+
+// maxKeptBytes is how much of each name of a client is kept with its instance.
+const maxKeptBytes = 1 << 10
+
+// shortened returns the client with only the beginnings of long names.
+func (client *Client) shortened() Client {
+	short := *client
+	for _, name := range []*string{&short.ID, &short.SoftwareName, &short.SoftwareVersion} {
+		if len(*name) > maxKeptBytes {
+			*name = strings.Clone((*name)[:maxKeptBytes])
+		}
+	}
+	return short
 }
 
 // matches reports whether the client fits every pattern of a subscription.

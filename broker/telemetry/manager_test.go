@@ -283,3 +283,16 @@ func TestWalkMetricNames(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A client needs no right to make thousands of instances, and they outlive its connection.
+func TestInstancesKeepNoLongNames(t *testing.T) {
+	m, long := newTestManager(t), strings.Repeat("n", 30_000)
+	s, err := m.Subscription(protocol.UUID{}, Client{ID: long, SoftwareName: long, SoftwareVersion: long})
+	if err != nil {
+		t.Fatal(err)
+	}
+	kept := m.instances[s.ClientInstanceID].Value.(*clientInstance).client
+	if n := len(kept.ID + kept.SoftwareName + kept.SoftwareVersion); n > 4000 {
+		t.Errorf("an instance has %d bytes of names", n)
+	}
+}
