@@ -109,8 +109,8 @@ func (x *examination) fileMode() {
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
 		return
 	}
-	for _, key := range []string{"ssl.keystore.password", "ssl.key.password", "ssl.keystore.key", "ssl.truststore.password", "sasl.jaas.config", "barnabas.scram.users", "delegation.token.secret.key"} {
-		if x.secretInFile(key) {
+	for _, k := range config.Keys(config.ScopeBroker) {
+		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.secretInFile(key) { // certificates are public
 			x.add("configuration", Warning, "chmod 600 "+x.o.Load.File, "%s holds secrets (%s) and others may read it: mode %v", x.o.Load.File, key, info.Mode().Perm())
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -290,12 +291,19 @@ func TestOfflineAsksNobody(t *testing.T) {
 func TestAFileWithSecretsThatOthersMayReadIsNamed(t *testing.T) {
 	p := newPatient(t)
 	path := filepath.Join(p.dir, "server.properties")
-	if err := os.WriteFile(path, []byte("ssl.key.password=hush-hush\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	r := Examine(t.Context(), Options{System: healthy(), Load: config.Options{SecureListeners: true, File: path, Overrides: p.overrides}})
-	if !r.find(Warning, "others may read it") {
-		t.Errorf("%+v", r.Checks)
+	for _, key := range []string{"ssl.key.password", "barnabas.cluster.secret", "password.encoder.secret"} {
+		if err := os.WriteFile(path, []byte(key+"=hush-hush\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		overrides := slices.DeleteFunc(slices.Clone(p.overrides), func(o string) bool {
+			name, _, _ := strings.Cut(o, "=")
+			k := config.LookupBroker(name)
+			return k != nil && k.Sensitive()
+		})
+		r := Examine(t.Context(), Options{System: healthy(), Load: config.Options{SecureListeners: true, File: path, Overrides: overrides}})
+		if !r.find(Warning, "holds secrets ("+key+") and others may read it") {
+			t.Errorf("%s: %+v", key, r.Checks)
+		}
 	}
 }
 
