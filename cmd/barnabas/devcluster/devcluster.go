@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/owner"
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/probe"
 )
 
@@ -29,6 +30,9 @@ Runs a cluster on this machine until it is interrupted. Its data stays, and is u
 
 // secretName is the file in the cluster's directory that has its secret.
 const secretName = "cluster.secret"
+
+// defaultDir returns the directory of a cluster without --dir. Any user of the machine could have made it.
+func defaultDir() string { return filepath.Join(os.TempDir(), "barnabas-dev-cluster") }
 
 type cluster struct {
 	dir     string
@@ -45,7 +49,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	flags.SetOutput(stderr)
 	flags.IntVar(&c.nodes, "nodes", 3, "number of brokers, up to 9")
 	flags.IntVar(&c.port, "port", 9092, "port of the first broker; the others follow, controllers 100 above and consoles 200 above")
-	flags.StringVar(&c.dir, "dir", filepath.Join(os.TempDir(), "barnabas-dev-cluster"), "directory of configurations, data and logs")
+	flags.StringVar(&c.dir, "dir", defaultDir(), "directory of configurations, data and logs")
 	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return 0
@@ -68,6 +72,9 @@ func (c *cluster) run(ctx context.Context) (err error) {
 	}
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
+	}
+	if c.dir == defaultDir() && !owner.IsOwn(c.dir) {
+		return fmt.Errorf("%s belongs to another user: choose a directory by --dir", c.dir)
 	}
 	secret, err := c.secret()
 	if err != nil {

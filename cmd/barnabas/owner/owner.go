@@ -46,6 +46,12 @@ func Become(dir string) error {
 	return nil
 }
 
+// IsOwn reports whether a file belongs to the user of this process. For a link, the owner of the link counts.
+func IsOwn(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && uidOf(info) == os.Geteuid()
+}
+
 // withParents returns an absolute path and all directories above it, the nearest first.
 func withParents(path string) (all []string) {
 	for ; ; path = filepath.Dir(path) {
