@@ -80,8 +80,8 @@ const (
 func newAuditTopic(c *request.Context, topic string, p *peers.Peers) *auditTopic {
 	s := &auditTopic{Context: c, topic: topic}
 	s.sender = peers.NewSender(p, peers.SenderOptions[auditLine]{Request: s.request, Answer: s.answered,
-		Together: func(first, next *auditLine) bool {
-			return first.partition == next.partition && !first.isAlone && !next.isAlone
+		Together: func(taken []auditLine, next *auditLine) bool {
+			return taken[0].partition == next.partition && !taken[0].isAlone && !next.isAlone
 		}})
 	return s
 }

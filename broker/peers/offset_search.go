@@ -24,7 +24,7 @@ type OffsetSearcher struct {
 func NewOffsetSearcher(p *Peers) *OffsetSearcher {
 	s := &OffsetSearcher{p: p}
 	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, Answer: s.answer,
-		Together: func(first, next *OffsetSearch) bool { return first.Timestamp == next.Timestamp }})
+		Together: func(taken []OffsetSearch, next *OffsetSearch) bool { return taken[0].Timestamp == next.Timestamp }})
 	return s
 }
 

@@ -16,8 +16,8 @@ type SenderOptions[T any] struct {
 	Request func([]T) kmsg.Request
 	// Answer handles the response, or the error if there is none. It must finish every item.
 	Answer func([]T, kmsg.Response, error)
-	// Together reports whether an item may go into one request with the first; nil: always.
-	Together func(first, next *T) bool
+	// Together reports whether an item may go into one request with those before it, which are at least one; nil: always.
+	Together func(taken []T, next *T) bool
 }
 
 // Sender sends requests of one kind to other brokers. At most one request to each broker is under
@@ -89,7 +89,7 @@ func (s *Sender[T]) send(broker int32, q *queue[T]) {
 			return
 		}
 		for i := 1; i < n && s.opts.Together != nil; i++ {
-			if !s.opts.Together(&q.waiting[0], &q.waiting[i]) {
+			if !s.opts.Together(q.waiting[:i], &q.waiting[i]) {
 				n = i
 			}
 		}

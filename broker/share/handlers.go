@@ -46,8 +46,8 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger})
 	h.calls = peers.NewSender(opts.Peers, peers.SenderOptions[shareStateCall]{Request: shareStateRequest, Answer: answerShareStates,
-		Together: func(first, next *shareStateCall) bool {
-			return first.api == next.api && first.key.Group == next.key.Group
+		Together: func(taken []shareStateCall, next *shareStateCall) bool {
+			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
 		}})
 	return h
 }

@@ -40,7 +40,8 @@ type Handlers struct {
 func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h := &Handlers{Context: c, opts: opts, ids: newProducerIDs(c, opts.BrokerEpoch)}
 	h.markers = peers.NewSender(opts.Peers, peers.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
-	h.verifications = peers.NewSender(opts.Peers, peers.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications})
+	h.verifications = peers.NewSender(opts.Peers, peers.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
+		Together: mayAskTogether})
 	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.take, Logger: opts.Logger, Clock: c.Clock})
 	return h

@@ -80,6 +80,18 @@ type remoteVerification struct {
 // verificationPause is the pause before a coordinator is asked again.
 const verificationPause = 20 * time.Millisecond
 
+// mayAskTogether reports whether a question may go into one request with others. An answer names only the transactional id, and
+// Apache Kafka answers in the order in which it has finished. So a request must not be about two producers of one id: the fenced
+// one could get the answer for its successor, and write to a partition outside of any transaction.
+func mayAskTogether(taken []remoteVerification, next *remoteVerification) bool {
+	for i := range taken {
+		if taken[i].ID == next.ID && taken[i].Write != next.Write {
+			return false
+		}
+	}
+	return true
+}
+
 func verificationRequest(items []remoteVerification) kmsg.Request {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.SetVersion(5)
@@ -101,11 +113,14 @@ func verificationRequest(items []remoteVerification) kmsg.Request {
 const firstForBrokers = 4
 
 func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg.Response, err error) {
-	var answers []kmsg.AddPartitionsToTxnResponseTransaction
+	answers := map[string][]kmsg.AddPartitionsToTxnResponseTransaction{} // by transactional id, in their order
 	canVerify := true
 	if err == nil {
 		r := response.(*kmsg.AddPartitionsToTxnResponse)
-		answers, canVerify = r.Transactions, r.GetVersion() >= firstForBrokers
+		canVerify = r.GetVersion() >= firstForBrokers
+		for _, t := range r.Transactions {
+			answers[t.TransactionalID] = append(answers[t.TransactionalID], t)
+		}
 		if r.ErrorCode != 0 {
 			err = protocol.ErrorCode(r.ErrorCode)
 		}
@@ -115,10 +130,11 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 			h.Logger.Warn("Cannot ask another broker about transactions", "err", err, "repeated", skipped)
 		}
 	}
-	for i, item := range items {
+	for _, item := range items {
 		code, missing := protocol.ErrNetworkException, []protocol.TopicPartition(nil)
-		if err == nil && i < len(answers) && answers[i].TransactionalID == item.ID {
-			code, missing = verificationOutcome(&answers[i], item.partitions)
+		if list := answers[item.ID]; err == nil && len(list) > 0 {
+			code, missing = verificationOutcome(&list[0], item.partitions)
+			answers[item.ID] = list[1:]
 		} else if !canVerify && item.Version < 2 {
 			code = protocol.None // the client has added them, as Apache Kafka takes it to have
 		}
