@@ -254,3 +254,37 @@ func TestDeletedTopicsAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// A broker learns at once that a topic was deleted and created again, and that it coordinates a group. The coordinator before
+// knew the new topic already, and a transaction has written an offset of it.
+func TestOpenTransactionKeepsOffsetOfNewTopic(t *testing.T) {
+	for _, hasOld := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			storage := newMemoryStorage(1)
+			cfg := Config{TopicIDs: true, Topics: func() Topics { return fixedTopics{} }}
+			c := testCoordinator(t, storage, cfg)
+			if hasOld {
+				commit(t, c, 5, "g", "", -1, "orders", 1000).get()
+			}
+			req := kmsg.NewPtrTxnOffsetCommitRequest()
+			req.Version, req.Group, req.TransactionalID, req.ProducerID = 3, "g", "t", 5
+			req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 7}}}}
+			written := &slot[kmsg.TxnOffsetCommitResponse]{t: t}
+			c.TxnOffsetCommit(testContext, req, remade, written.set)
+			wantCode(t, "commit", protocol.ErrorCode(written.get().Topics[0].Partitions[0].ErrorCode), protocol.None)
+			c.Close()
+
+			c = testCoordinator(t, storage, cfg)
+			c.TopicsDeleted([]Topic{anyTopic("orders", protocol.UUID{})})
+			synctest.Wait()
+			c.TransactionCompleted(0, 5, true)
+			asked := kmsg.NewPtrOffsetFetchRequest()
+			asked.Version, asked.Group, asked.Topics = 7, "g", []kmsg.OffsetFetchRequestTopic{{Topic: "orders", Partitions: []int32{0}}}
+			answer := &slot[kmsg.OffsetFetchResponse]{t: t}
+			c.OffsetFetch(testContext, asked, nil, remade, answer.set)
+			if o := answer.get().Topics[0].Partitions[0].Offset; o != 7 {
+				t.Errorf("with an offset of the old topic %v: the transaction has committed 7, and the group has %d", hasOld, o)
+			}
+		})
+	}
+}

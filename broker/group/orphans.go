@@ -27,6 +27,19 @@ func (e *topicsDeletedEvent) isAbout(p partitionKey, o *offsetAndMetadata) bool 
 	return deleted || o.topicID.IsZero()
 }
 
+// hasPendingOfNewTopic reports whether an open transaction has an offset of a new topic with the name of a deleted one. The
+// coordinator before may have known that topic earlier than this broker.
+func (e *topicsDeletedEvent) hasPendingOfNewTopic(g *group, p partitionKey) bool {
+	for _, offsets := range g.transactions {
+		for _, o := range offsets[p] {
+			if !e.isAbout(p, &o.offsetAndMetadata) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // topicsDeleted removes the offsets of deleted topics, so that consumers of a new topic with the same name do not
 // begin at them.
 func (c *core) topicsDeleted(e topicsDeletedEvent) {
@@ -34,7 +47,16 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 	for id, g := range c.groups {
 		remove := g.heldPartitions(func(p partitionKey) bool {
 			o, ok := g.offsets[p]
-			return contains(e.names, p.topic) && (!ok || e.isAbout(p, &o.offsetAndMetadata))
+			if !contains(e.names, p.topic) || ok && !e.isAbout(p, &o.offsetAndMetadata) {
+				return false
+			}
+			// A tombstone would take the offset of the transaction too. The old offset is left to removeOrphans.
+			isKept := e.hasPendingOfNewTopic(g, p)
+			if isKept && ok {
+				o.topicGone = true
+				g.offsets[p] = o
+			}
+			return !isKept
 		})
 		if len(remove) > 0 {
 			affected[id] = remove
