@@ -62,6 +62,10 @@ type consumerGroup struct {
 	reassignedMs int64 // when the epoch began, as far as this coordinator knows
 
 	left map[string]struct{} // ids of members that have left, maxLeft at most; not stored
+
+	// unused are the keys of records that Apache Kafka has written for the group, and that are removed with it. Apache Kafka would
+	// load them as a consumer group, and then fail at the records of a later share or streams group with the same id.
+	unused []string
 }
 
 const (

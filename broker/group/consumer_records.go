@@ -167,9 +167,30 @@ func (g *group) tombstones() []record {
 		for _, id := range sortedKeys(g.consumer.members) {
 			list = append(list, g.memberTombstones(id)...)
 		}
+		for _, key := range g.consumer.unused {
+			list = append(list, record{key: []byte(key)})
+		}
 		list = append(list, tombstonesFor(g.id, "", keyConsumerTargetEpoch, keyConsumerGroup)...)
 	}
 	return list
+}
+
+// noteUnused loads a record of a consumer group that only Apache Kafka writes. Only its key is kept.
+func (l *loader) noteUnused(key []byte, isTombstone bool) error {
+	k := protocol.NewReader(key[2:])
+	groupID := string(k.String(false))
+	if isTombstone || k.Err() != nil {
+		delete(l.unused[groupID], string(key))
+		return k.Err()
+	}
+	if l.unused == nil {
+		l.unused = map[string]map[string]struct{}{}
+	}
+	if l.unused[groupID] == nil {
+		l.unused[groupID] = map[string]struct{}{}
+	}
+	l.unused[groupID][string(key)] = struct{}{}
+	return nil
 }
 
 // consumer loads a record of a consumer group.

@@ -11,7 +11,8 @@ import (
 type loader struct {
 	core        *core
 	reader      coordinator.Reader
-	timestampMs int64 // of the record
+	timestampMs int64                          // of the record
+	unused      map[string]map[string]struct{} // keys for consumerGroup.unused, by group
 
 	skipped int64 // unreadable
 	failure error // of the first skipped record
@@ -64,7 +65,9 @@ func (l *loader) record(keyBytes, value []byte, producerID int64) error {
 	}
 	load := (*loader).share
 	switch v := key.version; {
-	case v >= keyConsumerGroup && v <= keyConsumerCurrent && v != keyConsumerTopics:
+	case v == keyConsumerTopics || v == keyConsumerRegexp:
+		return l.noteUnused(keyBytes, value == nil)
+	case v >= keyConsumerGroup && v <= keyConsumerCurrent:
 		load = (*loader).consumer
 	case v >= keyStreamsGroup && v <= keyStreamsTopology && v != keyStreamsGroup+1:
 		load = (*loader).streams
@@ -193,6 +196,9 @@ func (l *loader) finish(now instant) actions {
 		for _, m := range g.members {
 			c.extendSession(m)
 		}
+		if g.consumer != nil {
+			g.consumer.unused = sortedKeys(l.unused[id])
+		}
 		if n := g.newer(); n != nil {
 			n.goLive(c, g)
 		}
@@ -202,6 +208,7 @@ func (l *loader) finish(now instant) actions {
 		}
 		c.settle(g)
 	}
+	l.unused = nil
 	for _, id := range sortedKeys(c.shares) {
 		c.restoreShares(c.shares[id])
 	}
