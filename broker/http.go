@@ -46,7 +46,6 @@ func httpFiles(c *config.Broker) int {
 // listenHTTP opens the HTTP listeners that are configured.
 func (b *Broker) listenHTTP(ctx context.Context) error {
 	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
-	schemas := registry.NewHandler(b.http.schemas, b.Logger)
 	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
 		pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
@@ -71,6 +70,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	if len(configured) == 0 {
 		return nil
 	}
+	schemas := registry.NewHandler(b.http.schemas, b.Logger)
 	b.http.records = rest.NewHandler(rest.Options{Dial: represented{b.handlers, b.peers}.dial, Address: b.hostOf, Registry: schemas.Client, Logger: b.Logger})
 	apis := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if rest.Serves(r.URL.Path) {
