@@ -2,8 +2,9 @@
 //
 //	address := brokertest.Start(t).Address()
 //
-// It listens on loopback, on a port of the system's choice, keeps its data in a directory
-// of the test, and ends with the test. Options are Kafka configurations:
+// It listens on loopback, on a port of the system's choice, keeps its data in a temporary
+// directory, in memory where that is possible, and ends with the test.
+// Options are Kafka configurations:
 //
 //	b := brokertest.Start(t, "num.partitions=3", "auto.create.topics.enable=false")
 //
@@ -26,7 +27,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,9 +72,8 @@ func Start(t testing.TB, options ...string) *Broker {
 // start starts so many brokers that can form a cluster. For 0 it starts what the options say.
 func start(t testing.TB, count int, options []string) []*Broker {
 	t.Helper()
-	dir := t.TempDir()
-	c := &cluster{t: t, own: filepath.Dir(dir)} // the test's other directories are beside it
-	if err := c.open(dir, count, options); err != nil {
+	c, err := open(t, count, options)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -86,17 +85,25 @@ func start(t testing.TB, count int, options []string) []*Broker {
 }
 
 // Open starts a broker for TestMain, which calls Close when all tests have run. Options are as for [Start]. Without a
-// test to fail, the broker's methods panic on errors. Its data is in memory, see docs/testing.md.
+// test to fail, the broker's methods panic on errors.
 func Open(options ...string) (*Broker, error) {
+	c, err := open(nil, 0, options)
+	if err != nil {
+		return nil, err
+	}
+	return c.brokers[0], nil
+}
+
+func open(t testing.TB, count int, options []string) (*cluster, error) {
 	dir, err := newTemporary()
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{dir: dir, own: dir.path}
-	if err := c.open(dir.data(), 0, options); err != nil {
+	c := &cluster{t: t, dir: dir}
+	if err := c.open(dir.data(), count, options); err != nil {
 		return nil, errors.Join(err, dir.remove())
 	}
-	return c.brokers[0], nil
+	return c, nil
 }
 
 // Close stops the brokers that Open started, and removes their data.

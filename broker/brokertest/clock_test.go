@@ -61,7 +61,8 @@ func TestClockEndsSessionsAndThenExpiresOffsets(t *testing.T) {
 	for _, brokers := range []string{"brokers=1", "brokers=3"} {
 		b := brokertest.Start(t, brokers, "offsets.topic.num.partitions=2")
 		b.CreateTopics(orders("one"))
-		member := consumer(t, b, kgo.ConsumerGroup("billing"), kgo.SessionTimeout(30*time.Minute), kgo.HeartbeatInterval(10*time.Minute), kgo.DisableAutoCommit())
+		member := consumer(t, b, kgo.ConsumerGroup("billing"), kgo.SessionTimeout(30*time.Minute), kgo.HeartbeatInterval(10*time.Minute), kgo.DisableAutoCommit(),
+			kgo.Balancers(kgo.RangeBalancer())) // a cooperative member would send its first heartbeat early
 		poll(t, member, 1)
 		if err := member.CommitUncommittedOffsets(t.Context()); err != nil {
 			t.Fatal(err)

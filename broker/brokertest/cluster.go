@@ -27,8 +27,7 @@ const awaitTimeout = 2 * time.Minute
 type cluster struct {
 	// Constant after open.
 	t       testing.TB // nil if Open started it
-	dir     *temporary // removed by close; nil if it is the test's
-	own     string     // Reset removes data only below this directory
+	dir     *temporary // removed by close
 	brokers []*Broker
 	release *release // whose API versions the brokers have; nil: their own
 
@@ -136,6 +135,9 @@ func clusterOptions(dir string, count int, options []string) ([][]string, error)
 
 // each calls f for all brokers at the same time.
 func (c *cluster) each(f func(*Broker) error) error {
+	if len(c.brokers) == 1 {
+		return f(c.brokers[0]) // a new goroutine would have to grow its stack first
+	}
 	errs := make([]error, len(c.brokers))
 	var wg sync.WaitGroup
 	for i, b := range c.brokers {
@@ -183,10 +185,7 @@ func (c *cluster) close() error {
 		errs = append(errs, b.stop())
 		b.releasePorts()
 	}
-	if c.dir != nil {
-		errs = append(errs, c.dir.remove())
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.dir.remove())...)
 }
 
 // AwaitMetadata waits until each of these brokers knows everything that one of them knows now. A broker hears of a change that

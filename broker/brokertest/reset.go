@@ -33,7 +33,7 @@ func (c *cluster) reset() error {
 		dirs = append(append(dirs, b.Broker().Config().Broker().LogDirs...), metadataDir)
 	}
 	for _, dir := range dirs {
-		if inside, err := filepath.Rel(c.own, dir); err != nil || !filepath.IsLocal(inside) {
+		if !isBelow(c.dir.path, dir) && (c.t == nil || !isBelow(filepath.Dir(c.t.TempDir()), dir)) { // all directories of a test have one parent
 			return fmt.Errorf("%s is not a directory of the test, so a reset does not empty it", dir)
 		}
 	}
@@ -59,4 +59,9 @@ func (c *cluster) reset() error {
 		return err
 	}
 	return c.startAll((*Broker).resume)
+}
+
+func isBelow(parent, dir string) bool {
+	inside, err := filepath.Rel(parent, dir)
+	return err == nil && filepath.IsLocal(inside)
 }

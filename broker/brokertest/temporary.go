@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/platform"
 )
@@ -32,9 +33,12 @@ func temporaryParent() string {
 	return os.TempDir()
 }
 
+// cleaned makes a process look for abandoned directories only once: it would find those of all its own brokers.
+var cleaned sync.Once
+
 func newTemporary() (*temporary, error) {
 	parent := temporaryParent()
-	removeAbandoned(parent)
+	cleaned.Do(func() { removeAbandoned(parent) })
 	path, err := os.MkdirTemp(parent, temporaryPrefix)
 	if err != nil {
 		return nil, err
