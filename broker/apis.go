@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/cluster"
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/produce"
@@ -31,6 +32,7 @@ type handlers struct {
 	shares       *share.Handlers
 	admin        *cluster.Handlers
 	telemetry    *telemetry.Manager
+	recorder     *recorder.Recorder
 	table        []api
 	apis         *apiIndex // table by key
 

@@ -122,6 +122,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	b.ACLs, _ = opts.Authorizer.(*acl.StandardAuthorizer)
 	b.Refusals.Every, b.Refusals.Most = 10*time.Second, 1024
+	b.recorder = b.newRecorder()
+	b.OnRefusal = b.recorder.Refused
 	b.table = apiTable()
 	if b.directed, _ = opts.Store.(directedStore); b.directed != nil {
 		b.table = directedTable()
@@ -253,6 +255,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.security.Start()
 	b.Sockets.Serve()
 	b.http.serve()
+	b.recorder.Start(b.Done)
 	b.ready.Store(true)
 	return b, nil
 }
@@ -545,6 +548,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.ready.Store(false)
 	b.Sockets.CloseListeners()
 	b.http.close()
+	b.recorder.Close()
 	if b.groups != nil {
 		b.groups.Close()
 	}
@@ -586,7 +590,6 @@ func (b *Broker) Close(ctx context.Context) error {
 			b.shares.Wait()
 			b.peers.Wait()
 		}
-		b.http.recording.Wait()
 		b.security.Close()
 		close(done)
 	}()

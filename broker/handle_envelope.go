@@ -29,7 +29,13 @@ var envelopeAPI = api{
 // handleEnvelope, key 58, v0: the later requests of the connection are those of a client that has authenticated at the
 // other broker's console. They have the client's rights. Needs ClusterAction; without a cluster secret the other broker
 // must be a super user too, because it could otherwise gain rights from a client's name.
+//
+// On a connection that is a client's already, an envelope with data is a question of the console.
 func (h *handlers) handleEnvelope(r *server.Request) {
+	if question := r.Msg.(*kmsg.EnvelopeRequest).RequestData; len(question) > 0 && r.Session.IsRepresented() {
+		h.answerConsole(r, question)
+		return
+	}
 	resp := kmsg.NewPtrEnvelopeResponse()
 	who, address, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
@@ -46,6 +52,14 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 		}
 		r.Conn.Represent(server.Represented{Principal: who, Address: address, Listener: config.ConsoleListener, Endpoints: h.clientListener()})
 	}
+	r.Reply(resp)
+}
+
+// answerConsole answers with what this broker has recorded and the client may see.
+func (h *handlers) answerConsole(r *server.Request, question []byte) {
+	resp := kmsg.NewPtrEnvelopeResponse()
+	answer, err := h.recorder.Answer(&request.Caller{Context: h.Context, Principal: r.Session.Principal, Host: r.Session.Host}, question)
+	resp.ResponseData, resp.ErrorCode = answer, request.ErrorCode(err)
 	r.Reply(resp)
 }
 

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/console"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
 	"github.com/barnabas-broker/barnabas/broker/registry"
 	"github.com/barnabas-broker/barnabas/broker/rest"
@@ -28,8 +26,6 @@ type httpListeners struct {
 	servers []*httpapi.Server
 	schemas *registry.Store // also without a listener, for topics that check schemas; it reads nothing until it is asked
 	records *rest.Handler   // nil without barnabas.http.listeners
-
-	recording sync.WaitGroup // of the console's history; ends with the broker
 }
 
 // httpFiles returns how many file descriptors the HTTP listeners need.
@@ -48,16 +44,9 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
 	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
-		pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
-			Connect: represented{b.handlers, b.peers}.connect, Figures: func() console.Figures {
-				return console.Figures{BytesIn: b.Metrics.BytesIn.Load(), BytesOut: b.Metrics.BytesOut.Load(), RecordsIn: b.Metrics.MessagesIn.Load()}
-			}})
-		s, err := b.openHTTP(ctx, *l, passwords, pages, pages.Site())
-		if err != nil {
+		if err := b.listenConsole(ctx, *l, passwords, schemas); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
 		}
-		b.http.servers = append(b.http.servers, s)
-		b.http.recording.Go(func() { pages.Record(b.Done) })
 	}
 	if l := b.opts.Config.Broker().Metrics; l != nil {
 		s, err := b.openHTTP(ctx, *l, passwords, forMonitoring(admin.Monitoring(b.opts.Version, b)), nil)
@@ -129,7 +118,7 @@ func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *sec
 	}
 	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: loginsOf(b.listeners, (*security.Listener).Bearer),
 		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
-	if passwords == nil && (o.Tokens == nil || site != nil) && !o.Anonymous && l.Protocol != config.SSL {
+	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
 		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM, or for programs OAUTHBEARER")
 	}
 	return httpapi.Listen(ctx, o)

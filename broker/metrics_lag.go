@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/exposition"
+	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/peers"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -29,16 +30,12 @@ type leaderEnds struct {
 // writeLag writes committed offsets and how far groups are behind, under the names of
 // kafka_exporter, so that dashboards and alerts made for it work.
 func (b *Broker) writeLag(w *exposition.Writer) {
-	offsets := b.groups.CommittedOffsets()
+	offsets, ends := b.committedAndEnds()
 	w.Gauge("kafka_consumergroup_current_offset", "Offset that a group has committed, on the broker that coordinates the group.")
-	ends := map[protocol.TopicPartition]int64{}
 	for i := range offsets {
 		o := &offsets[i]
 		w.Int(o.Offset, "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
-		ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = -1
 	}
-	// Read the high watermarks after the offsets. If one were older than the last commit, the lag would be too small.
-	b.lagEnds.read(b, ends)
 	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, on the broker that coordinates the group. Missing while the leader does not answer.")
 	for i := range offsets {
 		o := &offsets[i]
@@ -46,6 +43,18 @@ func (b *Broker) writeLag(w *exposition.Writer) {
 			w.Int(max(0, end-o.Offset), "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
 		}
 	}
+}
+
+// committedAndEnds returns the committed offsets of the groups that this broker coordinates, and the high watermarks of their
+// partitions; -1 where the leader does not answer.
+func (b *Broker) committedAndEnds() ([]group.CommittedOffset, map[protocol.TopicPartition]int64) {
+	offsets, ends := b.groups.CommittedOffsets(), map[protocol.TopicPartition]int64{}
+	for i := range offsets {
+		ends[protocol.TopicPartition{Topic: offsets[i].Topic, Partition: offsets[i].Partition}] = -1
+	}
+	// Read the high watermarks after the offsets. If one were older than the last commit, the lag would be too small.
+	b.lagEnds.read(b, ends)
+	return offsets, ends
 }
 
 // read fills in the high watermarks of partitions. If one cannot be found, the value in ends stays.

@@ -83,13 +83,13 @@ torture-short: ## a sample of it
 
 .PHONY: console-pictures console-large
 
-console-large: ## how long the console's pages take with 5,000 topics and 50,000 partitions
-	go test ./broker/console -run TestLargeCluster -count=1 -v -args -large 5000
+console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
+	go test ./broker/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
 
 console-pictures: ## the pictures in docs/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
 	go test ./broker/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
-	cp $(addprefix bin/console/,records.png reset.png refusal.png) docs/images/console/
+	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 .PHONY: suites suites-short
 

@@ -20,6 +20,9 @@ type Broker struct {
 	LogLevel         string    `key:"barnabas.log.level"`      // ERROR, WARN, INFO or DEBUG
 	PrincipalMapping string    `key:"ssl.principal.mapping.rules"`
 
+	ConsoleHistoryInterval time.Duration `key:"barnabas.console.history.interval.ms"`
+	ConsoleOpenID          OpenID
+
 	Network     Network
 	Topics      Topics
 	Log         LogTimers
@@ -36,6 +39,15 @@ type Broker struct {
 	Authorization    Authorization
 	DelegationTokens DelegationTokens
 	Audit            Audit
+}
+
+// OpenID has the settings of the provider at which people log in to the console. They are read at start. The client's secret
+// is not in the view.
+type OpenID struct {
+	Issuer     string   `key:"barnabas.console.oidc.issuer"` // empty: there is no provider
+	ClientID   string   `key:"barnabas.console.oidc.client.id"`
+	Scopes     []string `key:"barnabas.console.oidc.scopes"`
+	ConsoleURL string   `key:"barnabas.console.url"` // empty: what the browser has asked for
 }
 
 // DelegationTokens has the settings of delegation tokens (KIP-48). They are read at start. The secret that signs the

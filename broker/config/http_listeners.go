@@ -1,6 +1,8 @@
 package config
 
 import (
+	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -69,4 +71,27 @@ func (c *Config) httpListener(key, name string, fail func(key, format string, ar
 func (c *Config) HTTPAnonymous(listener string) bool {
 	return c.ListenerSwitch(listener, "barnabas.sasl.anonymous.enable") ||
 		!slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && l.Protocol != Plaintext })
+}
+
+// checkOpenID checks the settings of the console's OpenID Connect provider.
+func (c *Config) checkOpenID(fail func(key, format string, args ...any)) {
+	const issuer, client, console = "barnabas.console.oidc.issuer", "barnabas.console.oidc.client.id", "barnabas.console.url"
+	for _, key := range []string{issuer, console} {
+		if text := c.text(key); text != "" && (!IsProtectedURL(text) || strings.ContainsAny(text, "?#")) {
+			fail(key, "want an https URL without a query; http is only for this machine")
+		}
+	}
+	if (c.text(issuer) == "") != (c.text(client) == "") {
+		fail(issuer, "a provider needs both %s and %s", issuer, client)
+	}
+}
+
+// IsProtectedURL reports whether secrets may be sent to a URL: it is https, or http on this machine.
+func IsProtectedURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" || u.User != nil {
+		return false
+	}
+	address, _ := netip.ParseAddr(u.Hostname())
+	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || address.IsLoopback())
 }

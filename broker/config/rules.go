@@ -17,6 +17,7 @@ func (l *loader) crossCheck(complete bool) {
 	l.checkListeners()
 	c.httpListeners(l.failKey)
 	c.httpListener(consoleListenerKey, ConsoleListener, l.failKey)
+	c.checkOpenID(l.failKey)
 	c.httpListener(metricsListenerKey, MetricsListener, l.failKey)
 	if len(c.logDirs()) == 0 {
 		l.failKey("log.dirs", "at least one log directory must be defined via log.dirs or log.dir")

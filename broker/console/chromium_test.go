@@ -265,6 +265,14 @@ func (p *tab) send(action string) {
 	p.leave(fmt.Sprintf(`document.querySelector('form[action=%q] > button, form[action=%[1]q] .actions button').click()`, action))
 }
 
+// press presses a key.
+func (p *tab) press(key string, code int) {
+	p.t.Helper()
+	for _, kind := range []string{"keyDown", "keyUp"} {
+		p.call(p.session, "Input.dispatchKeyEvent", map[string]any{"type": kind, "key": key, "windowsVirtualKeyCode": code}, nil)
+	}
+}
+
 // wants fails the test unless the page has a text.
 func (p *tab) wants(texts ...string) {
 	p.t.Helper()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -102,23 +103,21 @@ type deniedError struct {
 
 // Error implements error.
 func (e *deniedError) Error() string {
-	what := "the cluster"
-	if e.resource.Type != acl.ClusterResource {
-		what = fmt.Sprintf("%s %s", resourceWord(e.resource.Type), e.resource.Name)
+	return fmt.Sprintf("you lack the right %s on %s", e.operation.Name(), resourceText(e.resource))
+}
+
+func resourceText(r acl.Resource) string {
+	if r.Type == acl.ClusterResource {
+		return "the cluster"
 	}
-	return fmt.Sprintf("you lack the right %s on %s", e.operation.Name(), what)
+	return resourceWord(r.Type) + " " + r.Name
 }
 
 func resourceWord(t acl.ResourceType) string {
-	switch t {
-	case acl.TopicResource:
-		return "topic"
-	case acl.GroupResource:
-		return "group"
-	case acl.TransactionalIDResource:
+	if t == acl.TransactionalIDResource {
 		return "transactional id"
 	}
-	return "resource"
+	return strings.ToLower(t.Name())
 }
 
 // denied returns the error for an answer with a code. If the code is a refusal, the error names the right that is missing.

@@ -15,6 +15,8 @@ import (
 var functions = template.FuncMap{
 	"bytes":   sizeText,
 	"number":  numberText,
+	"rate":    rateText,
+	"join":    strings.Join,
 	"plural":  plural,
 	"ids":     idsText,
 	"visible": visible,

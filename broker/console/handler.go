@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"embed"
 	"encoding/hex"
 	"errors"
@@ -15,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"crypto/sha256"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
@@ -31,20 +32,20 @@ type Options struct {
 	NodeID  int32
 	Version string // of this program
 	Logger  *slog.Logger
-	// Figures returns what the broker has done since its start, for the charts of the overview.
-	Figures func() Figures
+	// Registry returns a client of the cluster's schema registry, whose requests have the rights of a caller.
+	Registry func(who *request.Caller) (*sr.Client, error)
 	// Connect returns a connection to a broker, whose requests have the rights of a caller.
 	Connect func(ctx context.Context, who *request.Caller, broker int32) (Conn, error)
 }
 
 // Handler serves the pages.
 type Handler struct {
-	options Options
-	pages   map[string]*template.Template
-	version string // of the assets, so that browsers do not keep old ones
-	routes  *http.ServeMux
-	reads   reads
-	history history
+	options  Options
+	pages    map[string]*template.Template
+	version  string // of the assets, so that browsers do not keep old ones
+	routes   *http.ServeMux
+	reads    reads
+	provider bool // people can log in at one
 }
 
 //go:embed pages assets
@@ -85,6 +86,18 @@ func NewHandler(o Options) *Handler {
 		"GET /security":                                          (*visit).security,
 		"GET /security/allow":                                    (*visit).allowForm,
 		"POST /security/allow":                                   (*visit).allow,
+		"GET /security/refusals":                                 (*visit).refusals,
+		"GET /security/explain":                                  (*visit).explainRight,
+		// Forms of the type change, for GET and POST.
+		"/topics/{topic}/settings":   (*visit).topicSettings,
+		"/topics/{topic}/partitions": (*visit).addPartitions,
+		"/topics/{topic}/delete":     (*visit).deleteTopic,
+		"/group/delete":              (*visit).deleteGroup,
+		"/brokers/{broker}/settings": (*visit).brokerSettings,
+		"/security/delete-acl":       (*visit).deleteACL,
+		"/security/new-user":         (*visit).newUser,
+		"/security/password":         (*visit).changePassword,
+		"/security/delete-user":      (*visit).deleteUser,
 	} {
 		h.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.visit(w, r, serve) })
 	}
@@ -98,8 +111,11 @@ func NewHandler(o Options) *Handler {
 // ServeHTTP implements http.Handler, for people that have logged in.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.routes.ServeHTTP(w, r) }
 
-// Site returns what people see that have not logged in.
-func (h *Handler) Site() *httpapi.Site { return &httpapi.Site{Public: h.public, Refuse: h.Refuse} }
+// Site returns what people see that have not logged in. provider may be nil. It is called once, before pages are served.
+func (h *Handler) Site(provider *httpapi.Provider) *httpapi.Site {
+	h.provider = provider != nil
+	return &httpapi.Site{Public: h.public, Refuse: h.Refuse, Provider: provider}
+}
 
 func (h *Handler) public(w http.ResponseWriter, r *http.Request, status int, problem string) {
 	if name, ok := strings.CutPrefix(r.URL.Path, "/assets/"); ok && status == 0 {
@@ -115,7 +131,8 @@ func (h *Handler) public(w http.ResponseWriter, r *http.Request, status int, pro
 			next = r.URL.RequestURI()
 		}
 	}
-	h.render(w, r, status, "login", "Log in", "", map[string]string{"Problem": sentence(problem), "Next": next, "User": r.PostFormValue("user")})
+	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": sentence(problem), "Next": next, "User": r.PostFormValue("user"),
+		"Provider": h.provider, "Passwords": httpapi.TakesPasswords(r) || !h.provider})
 }
 
 // Refuse answers with an error page.
@@ -263,10 +280,8 @@ func (v *visit) explain(err error) (int, failure) {
 
 // grant says which right is missing, and how an administrator grants it.
 func (v *visit) grant(e *deniedError) failure {
-	b := acl.Binding{ResourceType: e.resource.Type, ResourceName: e.resource.Name, PatternType: acl.Literal,
-		Principal: v.who.Principal.String(), Host: acl.Wildcard, Operation: e.operation, Permission: acl.Allow}
-	return failure{Text: sentence(e.Error()), Command: b.CreateCommand(), Link: "/security/allow?" + queryOf("principal", b.Principal,
-		"operation", b.Operation.Name(), "type", b.ResourceType.Name(), "name", b.ResourceName)}
+	r := remedyFor(acl.Action{Principal: v.who.Principal, Operation: e.operation, Resource: e.resource}, nil)
+	return failure{Text: sentence(e.Error()), Command: r.Command, Link: r.Link}
 }
 
 // problemOf explains an error for a part of a page, when the rest of it can be shown; nil if there is none.

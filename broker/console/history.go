@@ -1,125 +1,165 @@
 package console
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-const (
-	sampleInterval = 30 * time.Second
-	maxSamples     = 1440 // 12 hours, in 46 KB
-)
+// answers is what the recorders of the brokers have answered, by broker.
+type answers map[int32]*recorder.Answer
 
-// Figures are counters of one broker that only grow.
-type Figures struct {
-	BytesIn, BytesOut, RecordsIn int64
+// recorded asks the recorders of all brokers that serve. The result lacks those that do not answer, such as brokers of Apache
+// Kafka. A page is still of use without them.
+func (c *cluster) recorded(info *clusterInfo, q recorder.Question) answers {
+	req := kmsg.NewPtrEnvelopeRequest()
+	req.RequestData, _ = json.Marshal(q)
+	all := answers{}
+	askEach(c, toLive(info, req), func(id int32, resp *kmsg.EnvelopeResponse) error {
+		if a := new(recorder.Answer); resp.ErrorCode == 0 && json.Unmarshal(resp.ResponseData, a) == nil && a.Interval > 0 {
+			all[id] = a
+		}
+		return nil
+	})
+	return all
 }
 
-// history has the figures of the last hours, for charts.
-type history struct {
-	mu      sync.Mutex
-	samples [maxSamples]sample // a ring
-	count   int                // samples taken so far
+func (all answers) incomplete() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *recorder.Answer) bool { return a.Incomplete })
 }
 
-type sample struct {
-	at time.Time
-	Figures
+// interval returns the longest time between two samples of a broker.
+func (all answers) interval() (longest time.Duration) {
+	for _, a := range all {
+		longest = max(longest, a.Interval)
+	}
+	return longest
 }
 
-// Record takes samples of the broker's figures until ctx ends.
-func (h *Handler) Record(ctx context.Context) {
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
-	h.history.add(time.Now(), h.options.Figures())
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			h.history.add(now, h.options.Figures())
+// merge adds the curve of one broker to that of the cluster, value by value of the same age. step is the interval of the
+// result, own that of the curve.
+func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) recorder.Curve {
+	for age := 0; age < recorder.Samples; age++ {
+		at := int(time.Duration(age) * step / own)
+		if at >= len(c) {
+			break
+		}
+		if age == len(into) {
+			into = append(into, 0)
+		}
+		if f == recorder.UnderReplicated || f == recorder.DiskUsed { // every broker counts all partitions
+			into[age] = max(into[age], c[at])
+		} else {
+			into[age] += c[at]
 		}
 	}
+	return into
 }
 
-func (h *history) add(now time.Time, f Figures) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.samples[h.count%maxSamples] = sample{now, f}
-	h.count++
+// figures are the titles and units of charts, in their order on a page.
+var figures = []struct {
+	figure recorder.Figure
+	title  string
+	text   func(int64) string
+}{
+	{recorder.BytesIn, "Written", func(n int64) string { return sizeText((n+30)/60) + "/s" }},
+	{recorder.BytesOut, "Read", func(n int64) string { return sizeText((n+30)/60) + "/s" }},
+	{recorder.RecordsIn, "Records written", rateText},
+	{recorder.Lag, "Lag", countText},
+	{recorder.UnderReplicated, "Under-replicated partitions", countText},
+	{recorder.DiskUsed, "Fullest disk", func(n int64) string { return countText(n) + "%" }},
 }
 
-// chart is a curve of a rate over time, as the parts of an SVG picture.
+func countText(n int64) string { return numberText(n) }
+
+// rateText writes a number per minute as one per second. A negative number is unknown.
+func rateText(perMinute int64) string {
+	switch {
+	case perMinute < 0:
+		return "–"
+	case perMinute > 0 && perMinute < 600:
+		return strconv.FormatFloat(float64(perMinute)/60, 'g', 2, 64) + "/s"
+	}
+	return numberText((perMinute+30)/60) + "/s"
+}
+
+// charts returns the charts of the figures that the answers have. There are none before the first sample.
+func (all answers) charts() (charts []chart) {
+	step := all.interval()
+	for _, f := range figures {
+		var sum recorder.Curve
+		for _, a := range all {
+			sum = merge(sum, a.Curves[f.figure], f.figure, step, a.Interval)
+		}
+		if len(sum) > 0 {
+			top := int64(0)
+			if f.figure == recorder.DiskUsed {
+				top = 100
+			}
+			charts = append(charts, chartOf(f.title, sum, top, step, f.text))
+		}
+	}
+	return charts
+}
+
+// lags returns the lag of a group by partition. Several brokers have a part of it if its coordinator has changed.
+func (all answers) lags() map[protocol.TopicPartition]recorder.Curve {
+	found, step := map[protocol.TopicPartition]recorder.Curve{}, all.interval()
+	for _, a := range all {
+		for _, p := range a.Partitions {
+			found[p.TopicPartition] = merge(found[p.TopicPartition], p.Curve, recorder.Lag, step, a.Interval)
+		}
+	}
+	return found
+}
+
+// chart is a curve over time, as the parts of an SVG picture.
 type chart struct {
 	Title, Now, Peak, Span string
 	Width, Height          int
 	Line, Area             string // paths
 }
 
-const (
-	chartPoints = 240
-	chartHeight = 100
-)
+const chartHeight = 100
 
-// charts returns the charts of all figures. There are none before two samples have been taken.
-func (h *history) charts() []chart {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var samples []sample
-	for n := max(0, h.count-maxSamples); n < h.count; n++ {
-		samples = append(samples, h.samples[n%maxSamples])
-	}
-	if len(samples) < 2 {
-		return nil
-	}
-	perSecond := func(text func(int64) string) func(float64) string {
-		return func(rate float64) string { return text(int64(rate+0.5)) + "/s" }
-	}
-	return []chart{
-		chartOf("Written here", samples, func(f *Figures) int64 { return f.BytesIn }, perSecond(sizeText)),
-		chartOf("Read here", samples, func(f *Figures) int64 { return f.BytesOut }, perSecond(sizeText)),
-		chartOf("Records written here", samples, func(f *Figures) int64 { return f.RecordsIn }, perSecond(func(n int64) string { return numberText(n) })),
-	}
-}
-
-func chartOf(title string, samples []sample, of func(*Figures) int64, text func(float64) string) chart {
-	step := (len(samples)-1)/chartPoints + 1
-	var rates []float64
-	peak := 0.0
-	for i := (len(samples) - 1) % step; i+step < len(samples); i += step { // the last point ends with the last sample
-		a, b := &samples[i], &samples[i+step]
-		rate := float64(of(&b.Figures)-of(&a.Figures)) / max(b.at.Sub(a.at).Seconds(), 0.001)
-		rates = append(rates, max(rate, 0))
-		peak = max(peak, rate)
-	}
-	c := chart{Title: title, Now: text(rates[len(rates)-1]), Peak: text(peak), Span: spanText(samples[len(samples)-1].at.Sub(samples[0].at)),
-		Width: max(1, len(rates)-1), Height: chartHeight}
+// chartOf draws a curve that is not empty. The upper edge stands for its peak, or for top if that is more.
+func chartOf(title string, c recorder.Curve, top int64, step time.Duration, text func(int64) string) chart {
+	peak := slices.Max(c)
+	out := chart{Title: title, Now: text(c[0]), Peak: text(peak), Span: spanText(time.Duration(len(c)) * step), Width: max(1, len(c)-1), Height: chartHeight}
 	var line strings.Builder
-	for i, rate := range rates {
-		y := chartHeight - 1.0
-		if peak > 0 {
-			y -= rate / peak * (chartHeight - 2)
-		}
-		command := "L"
-		if i == 0 {
+	for x := range c {
+		value := c[len(c)-1-x]
+		y, command := chartHeight-1-value*(chartHeight-2)/max(peak, top, 1), "L"
+		if x == 0 {
 			command = "M"
+		} else if x < len(c)-1 && value == c[len(c)-x] && value == c[len(c)-2-x] {
+			continue // inside a level stretch
 		}
-		fmt.Fprintf(&line, "%s%d %.1f", command, i, y)
+		fmt.Fprintf(&line, "%s%d %d", command, x, y)
 	}
-	if len(rates) == 1 {
-		fmt.Fprintf(&line, "h1")
+	if len(c) == 1 {
+		line.WriteString("h1")
 	}
-	c.Line = line.String()
-	c.Area = fmt.Sprintf("%sV%dH0Z", c.Line, chartHeight)
-	return c
+	out.Line = line.String()
+	out.Area = fmt.Sprintf("%sV%dH0Z", out.Line, chartHeight)
+	return out
 }
 
 func spanText(d time.Duration) string {
-	if d < 2*time.Hour {
-		return "last " + plural(max(1, int(d.Minutes()+0.5)), "minute")
+	switch {
+	case d < 90*time.Second:
+		return "last minute"
+	case d < 2*time.Hour:
+		return "last " + plural(int(d.Minutes()+0.5), "minute")
 	}
 	return "last " + plural(int(d.Hours()+0.5), "hour")
 }

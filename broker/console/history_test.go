@@ -1,34 +1,28 @@
 package console
 
 import (
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 )
 
-func TestChartsShowTheLastHours(t *testing.T) {
-	var h history
-	now := time.Unix(1_800_000_000, 0)
-	if h.add(now, Figures{}); h.charts() != nil {
-		t.Error("one sample makes a chart")
+func TestChartsJoinTheBrokers(t *testing.T) {
+	if charts := (answers{1: {Interval: time.Minute}}).charts(); charts != nil {
+		t.Errorf("charts before the first sample: %v", charts)
 	}
-	h.add(now.Add(sampleInterval), Figures{BytesIn: 30 * 2048})
-	first := h.charts()[0]
-	if first.Now != "2.0 KiB/s" || first.Span != "last 1 minute" || first.Line != "M0 1.0h1" {
-		t.Errorf("%+v", first)
+	type curves = map[recorder.Figure]recorder.Curve
+	charts := answers{
+		1: {Interval: time.Minute, Curves: curves{recorder.BytesIn: {60 << 10, 0, 0, 0}, recorder.UnderReplicated: {0, 7}, recorder.RecordsIn: {1}}},
+		2: {Interval: 30 * time.Second, Curves: curves{recorder.BytesIn: {60 << 10, 5, 0}, recorder.UnderReplicated: {0, 0, 7}}},
+	}.charts()
+	if c := charts[0]; c.Now != "2.0 KiB/s" || c.Span != "last 4 minutes" || c.Line != "M0 99L2 99L3 1" {
+		t.Errorf("%+v", c)
 	}
-	total := int64(0)
-	for n := range 3 * maxSamples {
-		rate := int64(10)
-		if n == 3*maxSamples-1 {
-			rate = 1000
-		}
-		total += rate * int64(sampleInterval/time.Second)
-		h.add(now.Add(time.Duration(n+2)*sampleInterval), Figures{RecordsIn: total})
+	if c := charts[1]; c.Now != "0.017/s" || c.Line != "M0 1h1" {
+		t.Errorf("%+v", c)
 	}
-	c := h.charts()[2]
-	points := strings.Count(c.Line, "L") + 1
-	if c.Span != "last 12 hours" || points != c.Width+1 || points > chartPoints || points < chartPoints/2 || !strings.HasSuffix(c.Line, " 1.0") {
-		t.Errorf("%d points: %+v", points, c)
+	if c := charts[2]; c.Now != "0" || c.Peak != "7" {
+		t.Errorf("%+v", c)
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -33,17 +35,17 @@ type overviewPage struct {
 	Partitions int
 	Groups     int // -1: not known
 	Disks      []disk
-	Charts     []chart   // of this broker; none if the person may not see them
+	Charts     []chart   // none before the first sample
+	Incomplete bool      // the charts lack what the history had no place for
 	Hidden     []failure // what the person may not see
 }
 
 // disk is a data directory of a broker.
 type disk struct {
-	Broker       int32
-	Dir          string
-	Total, Free  int64 // bytes; -1: not known
-	ReplicaBytes int64 // of all replicas, if they were asked for
-	Err          string
+	Broker      int32
+	Dir         string
+	Total, Free int64 // bytes; -1: not known
+	Err         string
 }
 
 // Used returns the part of the disk in use, in percent.
@@ -71,7 +73,7 @@ func (v *visit) overview() error {
 	if err := v.findPartitionTroubles(o); err != nil {
 		return err
 	}
-	disks, err := v.disks(info, false)
+	disks, err := v.disks(info)
 	if o.Disks = disks; isDenied(err) {
 		o.Hidden = append(o.Hidden, *v.problemOf(err))
 	} else if err != nil {
@@ -81,9 +83,9 @@ func (v *visit) overview() error {
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
-	if v.who.Sees(acl.Describe, acl.Cluster()) {
-		o.Charts = v.h.history.charts()
-	}
+	answers := v.recorded(info, recorder.Question{Totals: true, Broker: true})
+	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
+	o.Troubles = append(o.Troubles, certificateTroubles(answers.certificates(time.Now()))...)
 	slices.SortStableFunc(o.Troubles, func(a, b trouble) int {
 		switch {
 		case a.Severe == b.Severe:
@@ -161,21 +163,12 @@ func diskTroubles(disks []disk) (found []trouble) {
 	return found
 }
 
-// disks asks all brokers for their data directories, and on request for the size of the replicas there.
-func (c *cluster) disks(info *clusterInfo, replicas bool) (all []disk, err error) {
-	asked := []kmsg.DescribeLogDirsRequestTopic{}
-	if replicas {
-		asked = nil // all
-	}
-	err = c.logDirs(info, asked, func(id int32, dir *kmsg.DescribeLogDirsResponseDir) {
+// disks asks all brokers for their data directories.
+func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
+	err = c.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{}, func(id int32, dir *kmsg.DescribeLogDirsResponseDir) {
 		d := disk{Broker: id, Dir: dir.Dir, Total: dir.TotalBytes, Free: dir.UsableBytes}
 		if dir.ErrorCode != 0 {
 			d.Err = protocol.ErrorCode(dir.ErrorCode).Error()
-		}
-		for _, t := range dir.Topics {
-			for _, p := range t.Partitions {
-				d.ReplicaBytes += p.Size
-			}
 		}
 		all = append(all, d)
 	})
@@ -185,8 +178,8 @@ func (c *cluster) disks(info *clusterInfo, replicas bool) (all []disk, err error
 	return all, err
 }
 
-// logDirs asks all brokers for their data directories, with the replicas there of some topics, nil for all topics. It calls
-// take with one directory after the other.
+// logDirs asks all brokers for their data directories, with the replicas there of some topics. It calls take
+// with one directory after the other.
 func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
 	req := latest(kmsg.NewPtrDescribeLogDirsRequest())
 	req.Topics = topics
@@ -203,99 +196,4 @@ func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsReques
 		return &deniedError{acl.Describe, acl.Cluster()} // once, not by each broker
 	}
 	return err
-}
-
-// brokersPage lists the brokers with their disks.
-type brokersPage struct {
-	Cluster *clusterInfo
-	Rows    []brokerRow
-	Quorum  *quorum
-	Hidden  []failure
-}
-
-type brokerRow struct {
-	brokerInfo
-	Leads    int
-	Replicas int
-	InSync   int
-	Bytes    int64 // of its replicas; -1: not known
-}
-
-// quorum is the nodes that keep the metadata.
-type quorum struct {
-	Leader int32
-	Voters []voter
-}
-
-type voter struct {
-	ID   int32
-	Lag  int64 // records of the metadata log that it lacks
-	Lead bool
-}
-
-func (v *visit) brokers() error {
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
-	p := &brokersPage{Cluster: info}
-	byID := map[int32]*brokerRow{}
-	for _, b := range info.Brokers {
-		p.Rows = append(p.Rows, brokerRow{brokerInfo: b, Bytes: -1})
-	}
-	for i := range p.Rows {
-		byID[p.Rows[i].ID] = &p.Rows[i]
-	}
-	count := func(ids []int32, add func(*brokerRow)) {
-		for _, id := range ids {
-			if b := byID[id]; b != nil {
-				add(b)
-			}
-		}
-	}
-	err = v.walkTopics("", func(t *kmsg.DescribeTopicPartitionsResponseTopic) bool {
-		for _, part := range t.Partitions {
-			count([]int32{part.LeaderID}, func(b *brokerRow) { b.Leads++ })
-			count(part.Replicas, func(b *brokerRow) { b.Replicas++ })
-			count(part.ISR, func(b *brokerRow) { b.InSync++ })
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	disks, err := v.disks(info, true)
-	if err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
-	}
-	for _, d := range disks {
-		if b := byID[d.Broker]; b != nil {
-			b.Bytes = max(b.Bytes, 0) + d.ReplicaBytes
-		}
-	}
-	p.Quorum = v.quorum()
-	return v.show("brokers", "Brokers", "brokers", p)
-}
-
-// quorum returns nil if the person may not see it, or if there is none.
-func (v *visit) quorum() *quorum {
-	req := latest(kmsg.NewPtrDescribeQuorumRequest())
-	topic := kmsg.NewDescribeQuorumRequestTopic()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
-	req.Topics = append(req.Topics, topic)
-	resp, err := ask[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
-	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return nil
-	}
-	p := &resp.Topics[0].Partitions[0]
-	q := &quorum{Leader: p.LeaderID}
-	end := int64(0)
-	for _, r := range p.CurrentVoters {
-		end = max(end, r.LogEndOffset)
-	}
-	for _, r := range p.CurrentVoters {
-		q.Voters = append(q.Voters, voter{r.ReplicaID, end - r.LogEndOffset, r.ReplicaID == p.LeaderID})
-	}
-	return q
 }

@@ -3,25 +3,16 @@ package console
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf16"
-	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -84,87 +75,6 @@ func (r *reads) begin(who auth.Principal) (end func(), err error) {
 	}, nil
 }
 
-// content is a key, a value or a part of it, as a page shows it.
-type content struct {
-	Null  bool
-	Size  int
-	Cut   bool   // Text has only the beginning
-	Form  string // text, JSON or hex
-	Text  string
-	Short string // one line, for a list
-}
-
-// contentOf shows bytes as JSON if they are that, as text if all of it can be printed, and else as a dump.
-func contentOf(b []byte, most int, pretty bool) content {
-	c := content{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
-	if c.Cut {
-		b = wholeCharacters(b[:most])
-	}
-	trimmed := bytes.TrimSpace(b)
-	if !isText(b) {
-		c.Form, c.Text = "hex", strings.TrimSuffix(hex.Dump(b[:min(len(b), 4<<10)]), "\n")
-		c.Cut = c.Cut || len(b) > 4<<10
-		c.Short = hex.EncodeToString(b[:min(len(b), 48)])
-		return c
-	}
-	if !c.Cut && len(trimmed) > 1 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(trimmed) {
-		c.Form = "JSON"
-		var out bytes.Buffer
-		if pretty && json.Indent(&out, trimmed, "", "  ") == nil && out.Len() <= 4*most {
-			b = out.Bytes()
-		}
-	}
-	c.Text = escapeHidden(string(b))
-	short := c.Text
-	if len(short) > 300 {
-		short = strings.ToValidUTF8(short[:300], "") + "…"
-	}
-	c.Short = visible(short)
-	return c
-}
-
-// wholeCharacters removes the last character of a text if its end is missing.
-func wholeCharacters(b []byte) []byte {
-	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
-		if utf8.RuneStart(b[i]) {
-			if !utf8.FullRune(b[i:]) {
-				return b[:i]
-			}
-			break
-		}
-	}
-	return b
-}
-
-// isText reports whether b is text without control characters.
-func isText(b []byte) bool {
-	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
-}
-
-// escapeHidden writes characters that cannot be seen as \u escapes, which JSON reads too. Some of them reverse the order
-// of the text after them. Spaces and what joins letters and emoji stay.
-func escapeHidden(s string) string {
-	hidden := func(r rune) bool {
-		return !unicode.IsPrint(r) && !unicode.IsSpace(r) && r != '\u200c' && r != '\u200d'
-	}
-	if !strings.ContainsFunc(s, hidden) {
-		return s
-	}
-	var b strings.Builder
-	for _, r := range s {
-		switch {
-		case !hidden(r):
-			b.WriteRune(r)
-		case r > 0xffff:
-			high, low := utf16.EncodeRune(r)
-			fmt.Fprintf(&b, `\u%04x\u%04x`, high, low)
-		default:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		}
-	}
-	return b.String()
-}
-
 // recordRow is one record.
 type recordRow struct {
 	Partition int32
@@ -192,6 +102,10 @@ type recordsPage struct {
 	From       string // newest, oldest, offset or time
 	At         string // the offset or the time
 	Find       string
+	Key        string // empty: any
+	KeyIn      int32  // the partition that Kafka's clients choose for Key
+	Live       bool   // the browser loads the newest records again and again
+	Ends       string // digest of the offsets at which the partitions end
 	Limit      int
 	Rows       []recordRow
 	Searched   int64
@@ -211,7 +125,11 @@ type slice struct {
 }
 
 func (v *visit) records() error {
-	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.value("partition"), From: cmp.Or(v.value("from"), "newest"), At: v.value("at"), Find: v.r.FormValue("find"), Limit: defaultRecords}
+	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.value("partition"), From: cmp.Or(v.value("from"), "newest"), At: v.value("at"), Find: v.r.FormValue("find"),
+		Key: v.r.FormValue("key"), Limit: defaultRecords}
+	if p.Live = p.From == "live"; p.Live {
+		p.From = "newest"
+	}
 	if n, err := strconv.Atoi(v.value("limit")); err == nil {
 		p.Limit = min(max(n, 1), maxRecords)
 	}
@@ -224,6 +142,10 @@ func (v *visit) records() error {
 	if err != nil {
 		return err
 	}
+	if p.Ends = endsOf(parts); p.Live && v.value("shown") == p.Ends && len(p.Notes) == 0 {
+		v.w.WriteHeader(http.StatusNoContent) // the browser has the newest records, so none is read
+		return nil
+	}
 	if err := v.readPage(p, parts); err != nil {
 		return err
 	}
@@ -231,9 +153,20 @@ func (v *visit) records() error {
 	return v.show("records", p.Topic+": records", "topics", p)
 }
 
+func endsOf(all []slice) string {
+	digest := fnv.New64a()
+	for _, s := range all {
+		fmt.Fprintln(digest, s.partition, s.start, s.end)
+	}
+	return strconv.FormatUint(digest.Sum64(), 36)
+}
+
+// Searches reports whether the page leaves out records that do not match.
+func (p *recordsPage) Searches() bool { return p.Find != "" || p.Key != "" }
+
 // command returns the command line that prints about the same records.
 func (p *recordsPage) command() string {
-	words := []string{"consume", p.Topic}
+	var words []string
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
 	}
@@ -247,7 +180,13 @@ func (p *recordsPage) command() string {
 	default:
 		words = append(words, "--tail", strconv.Itoa(p.Limit))
 	}
-	return commandLine(append(words, "--exit")...)
+	if p.Key != "" {
+		words = append(words, "--keys")
+	}
+	if !p.Live {
+		words = append(words, "--exit")
+	}
+	return commandFor("consume", p.Topic, words...)
 }
 
 // slices returns where to begin to read in each partition.
@@ -320,6 +259,12 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			all = append(all, s)
 		}
 	}
+	if p.Key != "" { // producers may choose any partition, but this one is read first
+		p.KeyIn = partitionOf([]byte(p.Key), p.Partitions)
+		if i := slices.IndexFunc(all, func(s slice) bool { return s.partition == p.KeyIn }); i > 0 {
+			all[0], all[i] = all[i], all[0]
+		}
+	}
 	if len(all) > partitionsRead {
 		p.Notes = append(p.Notes, fmt.Sprintf("These are records of the first %d partitions that have some. Choose a partition to see others.", partitionsRead))
 		all = all[:partitionsRead]
@@ -358,10 +303,10 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 		return c
 	}
 	back := int64(p.Limit)
-	if p.Find != "" {
+	if p.Searches() {
 		back = searchedAtFirst
 	}
-	budget := pageBytes
+	budget, decode := pageBytes, &decoder{visit: v}
 	var rows []recordRow
 	for round := 0; ; round++ {
 		whole := true
@@ -373,7 +318,7 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 				to = s.last
 				whole = whole && from == s.start
 			}
-			read := reader{visit: v, topic: p.Topic, slice: s, find: []byte(p.Find), limit: p.Limit, last: backward, budget: &budget}
+			read := reader{visit: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), decoder: decode, limit: p.Limit, last: backward, budget: &budget}
 			if err := read.run(from, to); err != nil {
 				if isDenied(err) {
 					return err
@@ -388,8 +333,8 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 			slices.SortFunc(rows, order)
 			rows = rows[:min(len(rows), p.Limit)]
 		}
-		if !backward || whole || len(rows) >= p.Limit || round == maxFurther || budget <= 0 {
-			if !whole && p.Find != "" && len(rows) < p.Limit {
+		if !backward || whole || len(rows) >= p.Limit || round == maxFurther || p.Live && p.Searches() || budget <= 0 {
+			if !whole && p.Searches() && len(rows) < p.Limit {
 				p.Notes = append(p.Notes, "Older records have not been searched.")
 			}
 			break
@@ -399,8 +344,11 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	if budget <= 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("The search ended after %s of records.", sizeText(pageBytes)))
 	}
+	if decode.spent {
+		p.Notes = append(p.Notes, sentence(errSpent.Error()+": some records were shown and searched as bytes"))
+	}
 	p.Rows = rows
-	if len(all) == 1 && p.Partition != "" {
+	if len(all) == 1 && p.Partition != "" && !p.Live {
 		p.neighbours(&all[0], backward)
 	}
 	return nil
@@ -430,164 +378,6 @@ func (p *recordsPage) neighbours(s *slice, backward bool) {
 	}
 }
 
-// reader reads records of one partition.
-type reader struct {
-	*visit
-	topic  string
-	slice  *slice
-	find   []byte
-	limit  int
-	last   bool // keep the last records, not the first
-	budget *int // bytes that the page may still read
-
-	rows   []recordRow // in no order
-	found  int         // records that were put there
-	seen   int64
-	buffer protocol.RecordsBuffer
-}
-
-var errEnough = errors.New("enough records")
-
-// run reads the records with offsets from from to to, the latter excluded.
-func (r *reader) run(from, to int64) error {
-	r.buffer.MaxDecompressedBytes = decompressedBytes
-	for from < to && *r.budget > 0 {
-		batches, err := r.fetch(from)
-		if err != nil {
-			return err
-		}
-		if len(batches) == 0 {
-			return nil
-		}
-		next, err := r.walk(batches, from, to)
-		if errors.Is(err, errEnough) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if next <= from {
-			return nil
-		}
-		from = next
-	}
-	return nil
-}
-
-func (r *reader) fetch(from int64) ([]byte, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MinBytes, req.MaxBytes, req.SessionEpoch = 11, -1, 1, fetchBytes, -1
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = r.slice.partition, from, fetchBytes, -1, -1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := ask[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
-	if interbroker.IsTooLarge(err) {
-		return nil, fmt.Errorf("the records from offset %d on were written together and have more than %s, which is too much for this page; %s prints them",
-			from, sizeText(MaxResponseBytes), commandLine("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
-	}
-	if err != nil {
-		return nil, err
-	}
-	if resp.ErrorCode != 0 {
-		return nil, protocol.ErrorCode(resp.ErrorCode)
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			*r.budget -= len(p.RecordBatches)
-			return p.RecordBatches, denied(p.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
-		}
-	}
-	return nil, nil
-}
-
-// walk looks at the records of whole batches, and returns the offset after the last one.
-func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
-	next = from
-	for len(b) > 0 {
-		h, err := protocol.ParseBatch(b)
-		if errors.Is(err, protocol.ErrBatchTruncated) || err == nil && h.Size() > len(b) {
-			return next, nil
-		}
-		if err != nil {
-			return next, err
-		}
-		if !h.IsControl() {
-			if err := protocol.WalkRecords(b, &h, &r.buffer, func(record *protocol.Record) error { return r.look(record, from, to) }); err != nil {
-				if errors.Is(err, errEnough) {
-					return next, err
-				}
-				return next, fmt.Errorf("the records from offset %d on cannot be read: %w", h.BaseOffset, err)
-			}
-		}
-		next = max(next, h.NextOffset())
-		b = b[h.Size():]
-	}
-	return next, nil
-}
-
-func (r *reader) look(record *protocol.Record, from, to int64) error {
-	if *r.budget -= int(record.SizeBytes); record.Offset >= to || *r.budget <= 0 {
-		return errEnough
-	}
-	if record.Offset < from {
-		return nil
-	}
-	r.seen++
-	if len(r.find) > 0 && !r.matches(record) {
-		return nil
-	}
-	switch {
-	case len(r.rows) < r.limit:
-		r.rows = append(r.rows, rowOf(r.slice.partition, record))
-	case !r.last:
-		return errEnough
-	default: // in place of the oldest
-		r.rows[r.found%r.limit] = rowOf(r.slice.partition, record)
-	}
-	r.found++
-	return nil
-}
-
-// headersOf returns the headers of a record, and none if they are many: each takes far more memory than in the record.
-func headersOf(r *protocol.Record) []protocol.Header {
-	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes {
-		return nil
-	}
-	return r.AppendHeaders(nil)
-}
-
-func (r *reader) matches(record *protocol.Record) bool {
-	if bytes.Contains(record.Key, r.find) || bytes.Contains(record.Value, r.find) {
-		return true
-	}
-	for _, h := range headersOf(record) {
-		if bytes.Contains(h.Key, r.find) || bytes.Contains(h.Value, r.find) {
-			return true
-		}
-	}
-	return false
-}
-
-// headersShown is how many headers of a record a page has.
-const headersShown = 100
-
-// rowOf returns a record as a list has it, without its headers.
-func rowOf(partition int32, record *protocol.Record) recordRow {
-	return recordRow{Partition: partition, Offset: record.Offset, Time: time.UnixMilli(record.Timestamp), Size: int(record.SizeBytes),
-		Key: contentOf(record.Key, shownInList, false), Value: contentOf(record.Value, shownInList, false)}
-}
-
-// wholeRecord returns a record as the page about it has it.
-func wholeRecord(partition int32, record *protocol.Record) recordRow {
-	row := rowOf(partition, record)
-	row.Key, row.Value = contentOf(record.Key, shownOfKey, true), contentOf(record.Value, shownOfValue, true)
-	headers := headersOf(record)
-	for _, h := range headers[:min(len(headers), headersShown)] {
-		row.Headers = append(row.Headers, headerRow{visible(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
-	}
-	return row
-}
-
 // recordPage is one record.
 type recordPage struct {
 	Topic string
@@ -601,7 +391,7 @@ func (p *recordPage) NextOffset() int64 { return p.Offset + 1 }
 func (v *visit) record() error {
 	p := &recordPage{Topic: v.r.PathValue("topic")}
 	err := v.readRecord(func(partition int32, r *protocol.Record) {
-		p.recordRow = wholeRecord(partition, r)
+		p.recordRow = (&decoder{visit: v}).wholeRecord(partition, r)
 	})
 	if err != nil {
 		return err

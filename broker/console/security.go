@@ -15,22 +15,23 @@ const aclsOnPage = 500
 
 // securityPage lists users and ACLs.
 type securityPage struct {
-	Find   string
-	Users  []userRow
-	ACLs   []aclRow
-	Total  int // ACLs that match
-	Hidden []failure
+	Find      string
+	Users     []userRow
+	MoreUsers int // that match and are not shown
+	ACLs      []aclRow
+	Total     int // ACLs that match
+	Hidden    []failure
 }
 
 type userRow struct {
 	Name       string
-	Mechanisms string
+	Mechanisms []string
 }
 
-type aclRow struct {
-	acl.Binding
-	Delete string // the command that deletes it
-}
+type aclRow struct{ acl.Binding }
+
+// DeleteLink returns the address of the form that deletes the ACL.
+func (a *aclRow) DeleteLink() string { return deleteLink(&a.Binding) }
 
 // Allows reports whether the ACL allows something; if not, it denies it.
 func (a *aclRow) Allows() bool { return a.Permission == acl.Allow }
@@ -54,7 +55,7 @@ func (v *visit) security() error {
 	if p.Users, err = v.users(); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
-	if p.ACLs, err = v.acls(); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) { // both need the same right
+	if p.ACLs, err = v.acls(acl.Everything); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) { // both need the same right
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
 	find := strings.ToLower(p.Find)
@@ -62,6 +63,8 @@ func (v *visit) security() error {
 		return !strings.Contains(strings.ToLower(a.Principal+" "+a.ResourceName+" "+a.Operation.Name()), find)
 	})
 	p.Users = slices.DeleteFunc(p.Users, func(u userRow) bool { return !strings.Contains(strings.ToLower(u.Name), find) })
+	p.MoreUsers = max(0, len(p.Users)-aclsOnPage)
+	p.Users = p.Users[:len(p.Users)-p.MoreUsers]
 	p.Total = len(p.ACLs)
 	p.ACLs = p.ACLs[:min(len(p.ACLs), aclsOnPage)]
 	return v.show("security", "Security", "security", p)
@@ -79,17 +82,20 @@ func (v *visit) users() (all []userRow, err error) {
 	for _, u := range resp.Results {
 		var mechanisms []string
 		for _, c := range u.CredentialInfos {
-			mechanisms = append(mechanisms, map[int8]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}[c.Mechanism])
+			if c.Mechanism > 0 && int(c.Mechanism) < len(scramMechanisms) {
+				mechanisms = append(mechanisms, scramMechanisms[c.Mechanism])
+			}
 		}
-		all = append(all, userRow{u.User, strings.Join(mechanisms, ", ")})
+		all = append(all, userRow{u.User, mechanisms})
 	}
 	slices.SortFunc(all, func(a, b userRow) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
-func (v *visit) acls() (all []aclRow, err error) {
+// acls returns the ACLs on the resources that a filter selects.
+func (v *visit) acls(f acl.Filter) (all []aclRow, err error) {
 	req := latest(kmsg.NewPtrDescribeACLsRequest())
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceType(acl.AnyResource), kmsg.ACLResourcePatternType(acl.AnyPattern)
+	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
 	req.Operation, req.PermissionType = kmsg.ACLOperation(acl.AnyOperation), kmsg.ACLPermissionType(acl.AnyPermission)
 	resp, err := ask[*kmsg.DescribeACLsResponse](v.cluster, anyBroker, req)
 	if err == nil {
@@ -102,13 +108,27 @@ func (v *visit) acls() (all []aclRow, err error) {
 		for _, a := range r.ACLs {
 			b := acl.Binding{ResourceType: acl.ResourceType(r.ResourceType), ResourceName: r.ResourceName, PatternType: acl.PatternType(r.ResourcePatternType),
 				Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType)}
-			all = append(all, aclRow{b, b.DeleteCommand()})
+			all = append(all, aclRow{b})
 		}
 	}
 	slices.SortFunc(all, func(a, b aclRow) int {
 		return cmp.Or(strings.Compare(a.Principal, b.Principal), a.Binding.Compare(&b.Binding))
 	})
 	return all, nil
+}
+
+// formTypes are the types of resources that forms offer.
+var formTypes = []acl.ResourceType{acl.TopicResource, acl.GroupResource, acl.ClusterResource, acl.TransactionalIDResource}
+
+// formChoices returns the names of the operations from one on, and of formTypes.
+func formChoices(first acl.Operation) (operations, types []string) {
+	for op := first; op <= acl.IdempotentWrite; op++ {
+		operations = append(operations, op.Name())
+	}
+	for _, t := range formTypes {
+		types = append(types, t.Name())
+	}
+	return operations, types
 }
 
 // allowPage is the form that adds an ACL.
@@ -124,12 +144,7 @@ type allowPage struct {
 func (v *visit) allowPage() (*allowPage, acl.Binding) {
 	p := &allowPage{Principal: v.value("principal"), Operation: cmp.Or(v.value("operation"), "Read"), Type: cmp.Or(v.value("type"), "Topic"),
 		Name: v.value("name"), Host: cmp.Or(v.value("host"), acl.Wildcard), Prefixed: v.value("prefixed") != ""}
-	for _, t := range []acl.ResourceType{acl.TopicResource, acl.GroupResource, acl.ClusterResource, acl.TransactionalIDResource} {
-		p.Types = append(p.Types, t.Name())
-	}
-	for op := acl.All; op <= acl.IdempotentWrite; op++ {
-		p.Operations = append(p.Operations, op.Name())
-	}
+	p.Operations, p.Types = formChoices(acl.All)
 	b := acl.Binding{ResourceType: acl.ParseResourceType(p.Type), ResourceName: p.Name, PatternType: acl.Literal, Principal: p.Principal,
 		Host: p.Host, Operation: acl.ParseOperation(p.Operation), Permission: acl.Allow}
 	if b.ResourceType == acl.ClusterResource {

@@ -161,7 +161,9 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 	}
 }
 
-func TestCookieGoesOverTLSAlone(t *testing.T) {
+// withTLS returns the options of a console with HTTPS.
+func withTLS(t *testing.T) []string {
+	t.Helper()
 	ca, err := tlsconf.NewDevCA("test CA", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +176,11 @@ func TestCookieGoesOverTLSAlone(t *testing.T) {
 	if err := errors.Join(os.WriteFile(store, pair.Joined(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	b := brokertest.Start(t, secured("barnabas.console.listener=HTTPS://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM", "listener.name.console.ssl.keystore.location="+store)...)
+	return []string{"barnabas.console.listener=HTTPS://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM", "listener.name.console.ssl.keystore.location=" + store}
+}
+
+func TestCookieGoesOverTLSAlone(t *testing.T) {
+	b := brokertest.Start(t, secured(withTLS(t)...)...)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	defer client.CloseIdleConnections()
 	resp, err := client.Get("https://" + b.Broker().HTTPAddress("CONSOLE"))

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -26,6 +28,7 @@ type topicRow struct {
 	Leaderless int
 	Behind     int // partitions with replicas that are not in sync
 	Bytes      int64
+	Rate       int64   // records written per minute; -1: not known
 	held       []int32 // partitions on this page, for their sizes
 }
 
@@ -62,7 +65,7 @@ func (v *visit) topics() error {
 				now = nil
 				return false
 			}
-			now = &topicRow{Name: *t.Topic, Internal: t.IsInternal}
+			now = &topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1}
 		}
 		now.add(t)
 		return true
@@ -71,7 +74,12 @@ func (v *visit) topics() error {
 		return err
 	}
 	finish()
-	p.Sizes = v.sizes(p.Rows) == nil
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p.Sizes = v.sizes(info, p.Rows) == nil
+	v.rates(info, p.Rows)
 	return v.show("topics", "Topics", "topics", p)
 }
 
@@ -89,14 +97,29 @@ func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
 	}
 }
 
+// rates adds how many records were written to the topics in the last sample of the history.
+func (v *visit) rates(info *clusterInfo, rows []topicRow) {
+	var q recorder.Question
+	for i := range rows {
+		q.Rates = append(q.Rates, rows[i].Name)
+	}
+	all := v.recorded(info, q)
+	for i := range rows {
+		for _, a := range all {
+			if a.Rates != nil {
+				rows[i].Rate = max(rows[i].Rate, 0) + a.Rates[rows[i].Name]
+			}
+		}
+		if rows[i].Rate == 0 && all.incomplete() {
+			rows[i].Rate = -1
+		}
+	}
+}
+
 // sizes adds the bytes of all replicas of the topics.
-func (v *visit) sizes(rows []topicRow) error {
+func (v *visit) sizes(info *clusterInfo, rows []topicRow) error {
 	if len(rows) == 0 {
 		return nil
-	}
-	info, err := v.describe()
-	if err != nil {
-		return err
 	}
 	index := map[string]*topicRow{}
 	var asked []kmsg.DescribeLogDirsRequestTopic
@@ -126,6 +149,8 @@ type topicPage struct {
 	Partitions []partitionRow
 	Previous   string // first partition of the page before; empty: there is none
 	Next       string
+	Charts     []chart
+	Incomplete bool // see overviewPage
 	Settings   []settingRow
 	All        bool // settings with their default value are shown too
 	Hidden     []failure
@@ -143,11 +168,6 @@ type partitionRow struct {
 // Missing returns the replicas that are not in sync.
 func (p *partitionRow) Missing() []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
-}
-
-type settingRow struct {
-	Name, Value, Source string
-	Changed             bool // for this topic
 }
 
 func (v *visit) topic() error {
@@ -173,10 +193,16 @@ func (v *visit) topic() error {
 	if err := v.addOffsets(p, t); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
-	if err := v.addSizes(p); err != nil {
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	answers := v.recorded(info, recorder.Question{Topic: t.name})
+	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
+	if err := v.addSizes(info, p); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
-	if p.Settings, err = v.settings(t.name, p.All); err != nil {
+	if p.Settings, err = v.settings(configuredTopic(t.name), p.All); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
 	return v.show("topic", t.name, "topics", p)
@@ -202,11 +228,7 @@ func (v *visit) addOffsets(p *topicPage, t *topicParts) error {
 	return err
 }
 
-func (v *visit) addSizes(p *topicPage) error {
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
+func (v *visit) addSizes(info *clusterInfo, p *topicPage) error {
 	index := map[int32]*partitionRow{}
 	topic := kmsg.DescribeLogDirsRequestTopic{Topic: p.Name}
 	for i := range p.Partitions {
@@ -214,7 +236,7 @@ func (v *visit) addSizes(p *topicPage) error {
 		topic.Partitions = append(topic.Partitions, p.Partitions[i].Partition)
 	}
 	total := int64(0)
-	err = v.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{topic}, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
+	err := v.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{topic}, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
 		for _, t := range dir.Topics {
 			for _, replica := range t.Partitions {
 				total += replica.Size
@@ -229,49 +251,6 @@ func (v *visit) addSizes(p *topicPage) error {
 	}
 	p.Bytes = total
 	return err
-}
-
-// sources names where the value of a setting comes from.
-var sources = map[kmsg.ConfigSource]string{
-	kmsg.ConfigSourceDynamicTopicConfig:         "this topic",
-	kmsg.ConfigSourceDynamicBrokerConfig:        "the broker, while it runs",
-	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "all brokers",
-	kmsg.ConfigSourceStaticBrokerConfig:         "the broker's file",
-	kmsg.ConfigSourceDefaultConfig:              "default",
-}
-
-// settings returns the settings of a topic that are not the default, or all. Those of the topic itself come first.
-func (v *visit) settings(topic string, all bool) (rows []settingRow, err error) {
-	req := latest(kmsg.NewPtrDescribeConfigsRequest())
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
-	resp, err := ask[*kmsg.DescribeConfigsResponse](v.cluster, anyBroker, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		if err := denied(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, acl.Topic(topic)); err != nil {
-			return nil, err
-		}
-		for _, c := range r.Configs {
-			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == kmsg.ConfigSourceDynamicTopicConfig}
-			if c.IsSensitive {
-				row.Value = "(secret)"
-			}
-			if all || c.Source != kmsg.ConfigSourceDefaultConfig {
-				rows = append(rows, row)
-			}
-		}
-	}
-	slices.SortFunc(rows, func(a, b settingRow) int {
-		if a.Changed != b.Changed {
-			if a.Changed {
-				return -1
-			}
-			return 1
-		}
-		return strings.Compare(a.Name, b.Name)
-	})
-	return rows, nil
 }
 
 // newTopic is the form that creates a topic.
@@ -291,22 +270,17 @@ func (v *visit) createForm() error {
 
 func (v *visit) newTopic() *newTopic {
 	f := &newTopic{Name: v.value("name"), Partitions: v.value("partitions"), Replicas: v.value("replicas"), Settings: lines(v.r.FormValue("settings"))}
-	words := []string{"topic", "create", f.Name}
-	if f.Name == "" {
-		words[2] = "NAME"
-	}
+	var words []string
 	if f.Partitions != "" {
 		words = append(words, "-p", f.Partitions)
 	}
 	if f.Replicas != "" {
 		words = append(words, "-r", f.Replicas)
 	}
-	for line := range strings.Lines(f.Settings) {
-		if line = strings.TrimSpace(line); line != "" {
-			words = append(words, "-c", line)
-		}
+	for _, line := range entries(f.Settings) {
+		words = append(words, "-c", line)
 	}
-	f.Command = commandLine(words...)
+	f.Command = commandFor("topic create", cmp.Or(f.Name, "NAME"), words...)
 	return f
 }
 
@@ -345,20 +319,15 @@ func (v *visit) createTopic(f *newTopic) error {
 		}
 		t.ReplicationFactor = int16(n)
 	}
-	for line := range strings.Lines(f.Settings) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
+	for _, line := range entries(f.Settings) {
+		name, value, err := assignment(line)
+		if err != nil {
+			return err
 		}
-		name, value, ok := strings.Cut(line, "=")
-		if !ok {
-			return inputError(fmt.Sprintf("write settings as name=value, one a line, not as %s", line))
-		}
-		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(value))
-		t.Configs = append(t.Configs, c)
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
 	}
 	req := latest(kmsg.NewPtrCreateTopicsRequest())
-	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, int32(pageTimeout.Milliseconds()/2)
+	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, changeTimeoutMs
 	resp, err := ask[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
 	if err != nil {
 		return err

@@ -99,6 +99,16 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 // Name returns HTTP or HTTPS.
 func (s *Server) Name() string { return s.opts.Listener.Name }
 
+// Security returns the listener's certificates and rules.
+func (s *Server) Security() *security.Listener { return s.opts.Security }
+
+// Open returns the number of open connections.
+func (s *Server) Open() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open.Taken()
+}
+
 // Serve serves clients until Close, in the background.
 func (s *Server) Serve() {
 	var l net.Listener = limited{s.listener, s}

@@ -25,12 +25,12 @@ type sessionKey [32]byte
 type session struct {
 	key       sessionKey
 	principal auth.Principal
-	began     time.Time
+	ends      time.Time // at the latest
 	used      time.Time // when its user last opened a page
 }
 
 func (s *session) isOver(now time.Time) bool {
-	return now.Sub(s.used) > sessionIdle || now.Sub(s.began) > sessionLifetime
+	return now.Sub(s.used) > sessionIdle || now.After(s.ends)
 }
 
 // sessions are the logins of a Site. The zero value is ready.
@@ -62,8 +62,12 @@ func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Princi
 	return found.principal, true
 }
 
-// add begins a session.
-func (s *sessions) add(key sessionKey, who auth.Principal, now time.Time) {
+// add begins a session. expires is when the credential of the login does, or zero.
+func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Time) {
+	ends := now.Add(sessionLifetime)
+	if !expires.IsZero() && expires.Before(ends) {
+		ends = expires
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byKey == nil {
@@ -83,7 +87,7 @@ func (s *sessions) add(key sessionKey, who auth.Principal, now time.Time) {
 	if s.byUse.Len() >= maxSessions {
 		s.removeLocked(s.byUse.Front())
 	}
-	s.byKey[key] = s.byUse.PushBack(&session{key: key, principal: who, began: now, used: now})
+	s.byKey[key] = s.byUse.PushBack(&session{key: key, principal: who, ends: ends, used: now})
 	s.counts[who]++
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -38,12 +39,15 @@ type Site struct {
 	Public func(w http.ResponseWriter, r *http.Request, status int, problem string)
 	// Refuse answers a request that no handler gets, with a page.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, problem string)
+	// Provider is where people can log in too, or nil. It needs Options.Tokens.
+	Provider *Provider
 }
 
 // visit is what a Site knows of a request.
 type visit struct {
-	token    string
-	loggedIn bool
+	token     string
+	loggedIn  bool
+	passwords bool
 }
 
 type visitKey struct{}
@@ -58,6 +62,9 @@ func FormToken(r *http.Request) string { return visitOf(r).token }
 
 // HasSession reports whether the caller has logged in by the form, and so can log out.
 func HasSession(r *http.Request) bool { return visitOf(r).loggedIn }
+
+// TakesPasswords reports whether people can log in with a name and a password.
+func TakesPasswords(r *http.Request) bool { return visitOf(r).passwords }
 
 // MayCall returns the caller of a request, or nil if the client has not logged in.
 func MayCall(r *http.Request) *request.Caller {
@@ -99,7 +106,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.end(c)
 	key, token := s.browser(w, r)
-	v := visit{token: token}
+	v := visit{token: token, passwords: s.opts.Passwords != nil}
 	with := func() *http.Request { return r.WithContext(context.WithValue(r.Context(), visitKey{}, v)) }
 	who, known := s.sessions.find(key, isOpened(r), time.Now())
 	v.loggedIn = known
@@ -136,6 +143,16 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	next := with()
+	if site.Provider != nil && r.Method == http.MethodGet && isOpened(r) {
+		switch r.URL.Path {
+		case ProviderPath:
+			s.toProvider(w, next, key)
+			return
+		case CallbackPath:
+			s.fromProvider(w, next, c, key)
+			return
+		}
+	}
 	if !known || r.URL.Path == LoginPath {
 		site.Public(w, next, 0, "")
 		return
@@ -202,8 +219,7 @@ func (s *Server) newBrowser(w http.ResponseWriter, r *http.Request) string {
 	return value
 }
 
-// logIn answers a login form. A successful login gives the browser a new random value: the old one may have been set by
-// another client that knows it.
+// logIn answers a login form.
 func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, before sessionKey) {
 	site := s.opts.Site
 	user, password := r.PostForm.Get("user"), r.PostForm.Get("password")
@@ -211,15 +227,12 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, http.StatusForbidden, "no listener of this broker has users with passwords")
 		return
 	}
-	if user == "" || len(user) > maxUserBytes {
+	if user == "" || len(user) > maxUserBytes || user == providerGuess {
 		site.Public(w, r, http.StatusUnauthorized, "the name or the password is wrong")
 		return
 	}
 	network := auth.NetworkOf(c.address)
-	if wait := s.guesses.begin(network, user, time.Now()); wait > 0 {
-		seconds := int(wait/time.Second) + 1
-		w.Header().Set("Retry-After", fmt.Sprint(seconds))
-		site.Public(w, r, http.StatusTooManyRequests, fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds))
+	if !s.mayGuess(w, r, network, user) {
 		return
 	}
 	who, f := s.checkPassword(r, c, "form", user, password)
@@ -231,9 +244,26 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, f.status, f.message)
 		return
 	}
+	s.beginSession(w, r, before, who, time.Time{}, r.PostForm.Get("next"))
+}
+
+// mayGuess counts a login that may turn out wrong. If it reports false, it has refused the request.
+func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.Addr, user string) bool {
+	wait := s.guesses.begin(network, user, time.Now())
+	if wait > 0 {
+		seconds := int(wait/time.Second) + 1
+		w.Header().Set("Retry-After", fmt.Sprint(seconds))
+		s.opts.Site.Public(w, r, http.StatusTooManyRequests, fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds))
+	}
+	return wait <= 0
+}
+
+// beginSession answers a successful login. It gives the browser a new random value: the old one may have been set by another
+// client that knows it. expires is when the credential does, or zero.
+func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who auth.Principal, expires time.Time, next string) {
 	s.sessions.remove(before)
-	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now())
-	http.Redirect(w, r, localPath(r.PostForm.Get("next")), http.StatusSeeOther)
+	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now(), expires)
+	http.Redirect(w, r, localPath(next), http.StatusSeeOther)
 }
 
 // EndSessions ends all sessions of a principal.

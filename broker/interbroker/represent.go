@@ -97,5 +97,6 @@ func (c *Conn) represent(ctx context.Context, who Represented) (*Conn, error) {
 	if err := c.askVersions(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	c.versions[protocol.KeyEnvelope] = 0 // for questions of the console; ApiVersions does not list it
 	return c, nil
 }

@@ -120,6 +120,9 @@ func (c *Context) reportRefusal(r *server.Request, op acl.Operation, resource ac
 // gets one log line in ten seconds.
 func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
 	c.Metrics.RefusedAuthorizations.Add(1)
+	if c.OnRefusal != nil {
+		c.OnRefusal(a, d)
+	}
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)
 		e.Operation, e.Resource, e.Rule, e.Grant, e.DryRun = a.Operation.Name(), a.Resource.String(), d.Rule(), a.GrantCommand(d), d.DryRun

@@ -35,6 +35,8 @@ type Context struct {
 	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
 	Audit    *audit.Log              // nil if there is none
 	Refusals audit.Repeats           // bounds the lines of our own log about refusals
+	// OnRefusal is called for each refusal of an authorizer, in the goroutine of the request. It may be nil.
+	OnRefusal func(acl.Action, acl.Decision)
 }
 
 // Image returns the newest metadata.

@@ -2,14 +2,19 @@ package security
 
 import (
 	"errors"
+	"net/http"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/bearer"
 )
 
 // Bearer checks access tokens for clients that do not speak SASL, such as HTTP clients. It accepts the tokens that a SASL
 // listener's mechanism OAUTHBEARER accepts. Any number of goroutines may use it.
-type Bearer struct{ mechanism auth.Mechanism }
+type Bearer struct {
+	listener  *Listener
+	mechanism auth.Mechanism
+}
 
 // Bearer returns the checker for the listener's access tokens; nil if the listener does not have OAUTHBEARER. It follows
 // changes of the settings and of the issuer's keys.
@@ -19,7 +24,7 @@ func (l *Listener) Bearer() *Bearer {
 	}
 	for _, m := range l.gate.Mechanisms {
 		if m.Name() == auth.MechanismOAuthBearer {
-			return &Bearer{m}
+			return &Bearer{l, m}
 		}
 	}
 	return nil
@@ -41,4 +46,19 @@ func (b *Bearer) Check(peer auth.Peer, token string) (*auth.Identity, error) {
 		return nil, errNoIdentity
 	}
 	return step.Done, nil
+}
+
+// Transport returns the transport for requests to the issuer, which trusts the authorities that the mechanism trusts now;
+// nil for those of the system.
+func (b *Bearer) Transport() (http.RoundTripper, error) {
+	c := b.listener.manager.config.Load()
+	file, err := c.JAASFile(auth.ReadFile)
+	if err != nil {
+		return nil, err
+	}
+	options, err := login(c, b.listener.config.Name, auth.MechanismOAuthBearer, bearerLoginModule, file)
+	if err != nil {
+		return nil, err
+	}
+	return bearer.Transport(options)
 }

@@ -38,6 +38,9 @@ func (c *Conn) Represent(r Represented) {
 	c.session.Store(&Session{Principal: r.Principal, Host: r.Address, Listener: r.listener(c.server)})
 }
 
+// IsRepresented reports whether the client has authenticated elsewhere; see [Represented].
+func (s *Session) IsRepresented() bool { return s.Listener.attached }
+
 // attachedConn is the server's end of a connection inside the process.
 type attachedConn struct {
 	net.Conn

@@ -10,6 +10,7 @@ for (const form of document.querySelectorAll("form[data-command]")) {
 		timer = setTimeout(async () => {
 			const fields = new URLSearchParams(new FormData(form)), mine = ++sent;
 			fields.set("do", "command");
+			fields.delete("password");
 			const answer = await fetch(form.action, {method: "POST", body: fields}).catch(() => null);
 			if (answer && answer.ok && mine === sent) shown.textContent = await answer.text();
 		}, 200);
@@ -30,13 +31,24 @@ function offerCopies(within) {
 offerCopies(document);
 
 const fresh = document.querySelector("[data-refresh]");
-if (fresh) setInterval(async () => {
-	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open]") || fresh.contains(document.activeElement)) return;
-	const answer = await fetch(location.href).catch(() => null);
-	if (!answer || !answer.ok) return;
-	const next = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector("[data-refresh]");
-	if (next) { fresh.replaceChildren(...next.childNodes); offerCopies(fresh); }
-}, fresh.dataset.refresh * 1000);
+async function refresh() {
+	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open]")) return;
+	const address = new URL(location.href);
+	if (fresh.dataset.shown) address.searchParams.set("shown", fresh.dataset.shown);
+	const answer = await fetch(address).catch(() => null);
+	const text = answer && answer.ok ? await answer.text().catch(() => null) : null;
+	document.querySelector("[data-stale]").hidden = text !== null;
+	const next = text && new DOMParser().parseFromString(text, "text/html").querySelector("[data-refresh]");
+	// The focus of the keyboard stays where it is.
+	if (!next || fresh.contains(document.activeElement)) return;
+	const scrolled = [...fresh.querySelectorAll(".table")].map(t => t.scrollLeft);
+	fresh.replaceChildren(...next.childNodes);
+	fresh.querySelectorAll(".table").forEach((t, i) => { t.scrollLeft = scrolled[i] || 0; });
+	fresh.dataset.shown = next.dataset.shown || "";
+	offerCopies(fresh);
+}
+function refreshLater() { setTimeout(() => refresh().finally(refreshLater), fresh.dataset.refresh * 1000); }
+if (fresh) refreshLater();
 
 document.addEventListener("keydown", e => {
 	const field = document.querySelector("[data-focus]");

@@ -35,20 +35,25 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	case check.TLS != nil:
 		x.certificate(l, check.TLS)
 	}
-	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !x.hasLogins(key != "barnabas.console.listener") {
+	provider := l.Name == config.ConsoleListener && x.c.Broker().ConsoleOpenID.Issuer != ""
+	if provider && !x.hasMechanism("OAUTHBEARER") {
+		x.add("listener", Problem, "Enable OAUTHBEARER on a listener.", "barnabas.console.oidc.issuer is set, but no listener checks access tokens")
+		return
+	}
+	tokens := (provider || l.Name != config.ConsoleListener) && x.hasMechanism("OAUTHBEARER")
+	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && !x.hasMechanism("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512") {
 		x.add("listener", Problem, "Enable PLAIN or SCRAM on a listener, or use HTTPS with client certificates.", "%s: no listener has users with passwords, so nobody can log in", key)
 		return
 	}
 	x.add("listener", OK, "", "%s: %s", key, address(l))
 }
 
-// hasLogins reports whether a listener has a mechanism with passwords, or with access tokens if those count.
-func (x *examination) hasLogins(tokens bool) bool {
+// hasMechanism reports whether a listener has one of some SASL mechanisms.
+func (x *examination) hasMechanism(names ...string) bool {
 	return slices.ContainsFunc(x.c.Broker().Listeners, func(l config.Listener) bool {
 		mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
 		return !l.Controller && l.Protocol.SASL() && slices.ContainsFunc(strings.Split(mechanisms, ","), func(m string) bool {
-			m = strings.TrimSpace(m)
-			return m == "PLAIN" || m == "SCRAM-SHA-256" || m == "SCRAM-SHA-512" || tokens && m == "OAUTHBEARER"
+			return slices.Contains(names, strings.TrimSpace(m))
 		})
 	})
 }

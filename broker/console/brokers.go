@@ -1,0 +1,175 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
+)
+
+const (
+	// The overview warns of a certificate from expiresSoon before its end on, and as a severe trouble from expiresNow.
+	expiresSoon = 30 * 24 * time.Hour
+	expiresNow  = 7 * 24 * time.Hour
+
+	certificatesOnPage = 50 // a trust store may have hundreds
+)
+
+// brokersPage lists the brokers with their disks, listeners and certificates.
+type brokersPage struct {
+	Cluster      *clusterInfo
+	Rows         []brokerRow
+	Disks        []disk
+	Certificates []certificate // the first to expire first
+	More         int           // certificates that are not shown
+	Quorum       *quorum
+	Hidden       []failure
+}
+
+type brokerRow struct {
+	brokerInfo
+	Leads     int
+	Replicas  int
+	InSync    int
+	Bytes     int64  // of its replicas; -1: not known
+	Version   string // empty: not known
+	Listeners []recorder.Listener
+}
+
+// quorum is the nodes that keep the metadata.
+type quorum struct {
+	Leader int32
+	Voters []voter
+}
+
+type voter struct {
+	ID   int32
+	Lag  int64 // records of the metadata log that it lacks
+	Lead bool
+}
+
+func (v *visit) brokers() error {
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p := &brokersPage{Cluster: info}
+	answers := v.recorded(info, recorder.Question{Broker: true, Size: true})
+	for _, b := range info.Brokers {
+		row := brokerRow{brokerInfo: b, Bytes: -1}
+		if a := answers[b.ID]; a != nil {
+			row.Bytes, row.Version, row.Listeners = a.Bytes, a.Version, a.Listeners
+		}
+		p.Rows = append(p.Rows, row)
+	}
+	if err := v.countReplicas(p.Rows); err != nil {
+		return err
+	}
+	if p.Disks, err = v.disks(info); err != nil {
+		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	}
+	p.Certificates = answers.certificates(time.Now())
+	p.More = max(0, len(p.Certificates)-certificatesOnPage)
+	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
+	p.Quorum = v.quorum()
+	return v.show("brokers", "Brokers", "brokers", p)
+}
+
+// countReplicas counts the leaders and replicas of the topics that the person may see.
+func (v *visit) countReplicas(rows []brokerRow) error {
+	byID := map[int32]*brokerRow{}
+	for i := range rows {
+		byID[rows[i].ID] = &rows[i]
+	}
+	count := func(ids []int32, add func(*brokerRow)) {
+		for _, id := range ids {
+			if b := byID[id]; b != nil {
+				add(b)
+			}
+		}
+	}
+	return v.walkTopics("", func(t *kmsg.DescribeTopicPartitionsResponseTopic) bool {
+		for _, part := range t.Partitions {
+			count([]int32{part.LeaderID}, func(b *brokerRow) { b.Leads++ })
+			count(part.Replicas, func(b *brokerRow) { b.Replicas++ })
+			count(part.ISR, func(b *brokerRow) { b.InSync++ })
+		}
+		return true
+	})
+}
+
+// certificate is one that a listener of a broker shows or trusts.
+type certificate struct {
+	recorder.Certificate
+	Broker   int32
+	Listener string
+	Left     time.Duration // negative: it has expired
+}
+
+// Soon reports whether it is time to renew the certificate.
+func (c certificate) Soon() bool { return c.Left < expiresSoon }
+
+// When says when the certificate expires.
+func (c certificate) When() string {
+	switch {
+	case c.Left < 0:
+		return "has expired"
+	case c.Left < 24*time.Hour:
+		return "expires within a day"
+	}
+	return "expires in " + plural(int(c.Left/(24*time.Hour)), "day")
+}
+
+// certificates returns those of all brokers, the first to expire first.
+func (all answers) certificates(now time.Time) (found []certificate) {
+	for id, a := range all {
+		for _, l := range a.Listeners {
+			for _, c := range l.Certificates {
+				found = append(found, certificate{c, id, l.Name, c.NotAfter.Sub(now)})
+			}
+		}
+	}
+	slices.SortStableFunc(found, func(a, b certificate) int {
+		return cmp.Or(cmp.Compare(a.Left, b.Left), cmp.Compare(a.Broker, b.Broker))
+	})
+	return found
+}
+
+// certificateTroubles warns of the first certificate that a listener shows and that expires soon. Trust stores often have
+// authorities that no client uses any more, so those are only on the page of the brokers.
+func certificateTroubles(all []certificate) []trouble {
+	for _, c := range all {
+		if c.Soon() && c.Role != "trusted" {
+			return []trouble{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
+				"Put a new one in its file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
+		}
+	}
+	return nil
+}
+
+// quorum returns nil if the person may not see it, or if there is none.
+func (v *visit) quorum() *quorum {
+	req := latest(kmsg.NewPtrDescribeQuorumRequest())
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = "__cluster_metadata"
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
+	req.Topics = append(req.Topics, topic)
+	resp, err := ask[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
+	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return nil
+	}
+	p := &resp.Topics[0].Partitions[0]
+	q := &quorum{Leader: p.LeaderID}
+	end := int64(0)
+	for _, r := range p.CurrentVoters {
+		end = max(end, r.LogEndOffset)
+	}
+	for _, r := range p.CurrentVoters {
+		q.Voters = append(q.Voters, voter{r.ReplicaID, end - r.LogEndOffset, r.ReplicaID == p.LeaderID})
+	}
+	return q
+}

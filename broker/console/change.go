@@ -1,0 +1,73 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// change is a form that changes one thing, and shows the command line that does the same. What it changes is in its address.
+type change struct {
+	Title, Section string
+	Back, BackText string // the page that it belongs to
+	Action         string // its own address
+	Text           string // what will happen
+	Fields         []field
+	Command        string
+	Button         string
+	Destroys       bool // the change cannot be undone
+	Failure        *failure
+
+	ShowsSettings bool // below the form
+	Settings      []settingRow
+	All           bool // those with their default value too
+	Hidden        []failure
+
+	run  func() error
+	done string // the page after it; empty: Back
+}
+
+// field is one of a change.
+type field struct {
+	Name, Label, Value, Help string
+	Kind                     string // text, lines or password; empty: one of Options
+	Options                  []string
+	Required                 bool
+}
+
+// serveChange shows a form, answers its question for the command line, or runs it.
+func (v *visit) serveChange(c *change) error {
+	if v.r.Method == http.MethodPost {
+		if v.asksForCommand(c.Command) {
+			return nil
+		}
+		err := c.run()
+		if err == nil && c.done != "" {
+			return v.seeOther(c.done)
+		}
+		if err == nil {
+			return v.seeOther(c.Back)
+		}
+		c.Failure = v.problemOf(err)
+	}
+	return v.show("change", c.Title, c.Section, c)
+}
+
+// commandFor is commandLine for a command with one argument. Clients choose names, and one that begins with a hyphen must not
+// become an option.
+func commandFor(command, name string, options ...string) string {
+	if strings.HasPrefix(name, "-") {
+		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--", name})...)
+	}
+	return commandLine(slices.Concat(strings.Fields(command), []string{name}, options)...)
+}
+
+// entries returns the lines of a field that are not empty, without spaces around them.
+func entries(text string) (all []string) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" {
+			all = append(all, line)
+		}
+	}
+	return all
+}

@@ -1,0 +1,177 @@
+package console
+
+import (
+	"cmp"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/sha512"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// deleteLink returns the address of the form that deletes an ACL.
+func deleteLink(b *acl.Binding) string {
+	return "/security/delete-acl?" + queryOf("principal", b.Principal, "host", b.Host, "operation", b.Operation.Name(), "permission", b.Permission.Name(),
+		"type", b.ResourceType.Name(), "name", b.ResourceName, "pattern", b.PatternType.String())
+}
+
+func (v *visit) deleteACL() error {
+	q := v.r.URL.Query()
+	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")), Permission: acl.ParsePermission(q.Get("permission")),
+		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
+	// The request is a filter. With a value that stands for any, it would delete more than the page says.
+	if b.ResourceType <= acl.AnyResource || b.PatternType < acl.Literal || b.Operation <= acl.AnyOperation || b.Permission <= acl.AnyPermission {
+		return inputError("the address names no ACL")
+	}
+	verb := "must not"
+	if b.Permission == acl.Allow {
+		verb = "may"
+	}
+	return v.serveChange(&change{Title: "Delete the ACL", Button: "Delete the ACL", Section: "security", Back: "/security", BackText: "Security",
+		Action: deleteLink(&b), Destroys: true, Command: b.DeleteCommand(),
+		Text: fmt.Sprintf("It says: %s %s %s on %s, from host %s.", b.Principal, verb, b.Operation.Name(), (&aclRow{b}).Resource(), b.Host),
+		run: func() error {
+			req := latest(kmsg.NewPtrDeleteACLsRequest())
+			req.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: &b.ResourceName,
+				ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: &b.Principal, Host: &b.Host,
+				Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)}}
+			resp, err := ask[*kmsg.DeleteACLsResponse](v.cluster, anyBroker, req)
+			if err != nil {
+				return err
+			}
+			return only(resp.Results, func(r kmsg.DeleteACLsResponseResult) error {
+				if r.ErrorCode == 0 && len(r.MatchingACLs) == 0 {
+					return inputError("there is no such ACL")
+				}
+				for _, m := range r.MatchingACLs {
+					if m.ErrorCode != 0 {
+						r.ErrorCode, r.ErrorMessage = m.ErrorCode, m.ErrorMessage
+					}
+				}
+				return denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
+			})
+		}})
+}
+
+// scramMechanisms are the names of the mechanisms, by their number in requests.
+var scramMechanisms = []string{1: auth.MechanismScramSHA256, 2: auth.MechanismScramSHA512}
+
+// scramIterations is how often a password is hashed, as by barnabas user create.
+const scramIterations = 8192
+
+func userChange(title, action string) *change {
+	return &change{Title: title, Button: title, Section: "security", Back: "/security", BackText: "Security", Action: action}
+}
+
+// passwordField never has a value: a password is on no page, and in no command line.
+var passwordField = field{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The command asks for it."}
+
+func (v *visit) newUser() error {
+	c, name, mechanism := userChange("Create a user", "/security/new-user"), v.value("name"), cmp.Or(v.value("mechanism"), auth.MechanismScramSHA512)
+	c.Fields = []field{{Name: "name", Label: "Name", Value: name, Kind: "text", Required: true}, passwordField,
+		{Name: "mechanism", Label: "Mechanism", Value: mechanism, Options: scramMechanisms[1:], Help: "It must be in sasl.enabled.mechanisms of a listener."}}
+	c.Command = commandFor("user create", cmp.Or(name, "USER"), "-m", mechanism)
+	c.run = func() error {
+		switch have, err := v.mechanismsOf(name); {
+		case err != nil:
+			return err
+		case len(have) > 0:
+			return inputError(fmt.Sprintf("there is a user %s already", name))
+		}
+		return v.setPassword(name, []string{mechanism})
+	}
+	return v.serveChange(c)
+}
+
+func (v *visit) changePassword() error {
+	name := v.r.URL.Query().Get("name")
+	c := userChange("Change the password", "/security/password?"+queryOf("name", name))
+	c.Text = fmt.Sprintf("Clients of %s that are connected stay so; new connections need the new password. Its sessions of the console end.", name)
+	c.Fields, c.Command = []field{passwordField}, commandFor("user password", name)
+	c.run = func() error {
+		have, err := v.existingUser(name)
+		if err != nil {
+			return err
+		}
+		return v.setPassword(name, have)
+	}
+	return v.serveChange(c)
+}
+
+func (v *visit) deleteUser() error {
+	name := v.r.URL.Query().Get("name")
+	c := userChange("Delete the user", "/security/delete-user?"+queryOf("name", name))
+	c.Text, c.Destroys = fmt.Sprintf("The passwords of %s are deleted. Its ACLs and quotas stay.", name), true
+	c.Command = commandFor("user delete", name)
+	c.run = func() error {
+		have, err := v.existingUser(name)
+		for i := 0; err == nil && i < len(have); i++ {
+			req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+			req.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: name, Mechanism: int8(slices.Index(scramMechanisms, have[i]))}}
+			err = v.alterUser(req)
+		}
+		return err
+	}
+	return v.serveChange(c)
+}
+
+// mechanismsOf returns the mechanisms for which a user has a password.
+func (v *visit) mechanismsOf(name string) ([]string, error) {
+	all, err := v.users()
+	if i := slices.IndexFunc(all, func(u userRow) bool { return u.Name == name }); i >= 0 {
+		return all[i].Mechanisms, nil
+	}
+	return nil, err
+}
+
+// existingUser is mechanismsOf for a user that must have a password.
+func (v *visit) existingUser(name string) ([]string, error) {
+	have, err := v.mechanismsOf(name)
+	if err == nil && len(have) == 0 {
+		err = inputError(fmt.Sprintf("there is no user %s", name))
+	}
+	return have, err
+}
+
+// setPassword sets the password of the form. A request can change only one mechanism of a user.
+func (v *visit) setPassword(name string, mechanisms []string) error {
+	password := v.r.PostFormValue("password")
+	if password == "" {
+		return inputError("the password is empty")
+	}
+	for _, mechanism := range mechanisms {
+		number, hash := slices.Index(scramMechanisms, mechanism), sha512.New
+		if number <= 0 {
+			return inputError(fmt.Sprintf("%q is no mechanism of SCRAM", mechanism))
+		}
+		if mechanism == auth.MechanismScramSHA256 {
+			hash = sha256.New
+		}
+		salt := auth.NewScramSalt()
+		salted, err := pbkdf2.Key(hash, password, salt, scramIterations, hash().Size())
+		if err != nil {
+			return err
+		}
+		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: name, Mechanism: int8(number), Iterations: scramIterations, Salt: salt, SaltedPassword: salted}}
+		if err := v.alterUser(req); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *visit) alterUser(req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	resp, err := ask[*kmsg.AlterUserSCRAMCredentialsResponse](v.cluster, anyBroker, req)
+	if err != nil {
+		return err
+	}
+	return only(resp.Results, func(r kmsg.AlterUserSCRAMCredentialsResponseResult) error {
+		return denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
+	})
+}

@@ -1,0 +1,96 @@
+package console
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// content is a key, a value or a part of it, as a page shows it.
+type content struct {
+	Null  bool
+	Size  int
+	Cut   bool   // Text has only the beginning
+	Form  string // text, JSON, hex, or the kind of its schema
+	Text  string
+	Short string // one line, for a list
+
+	Schema    int    // id of the schema that it was decoded with, or 0
+	Undecoded string // why it was not, although it begins like data with a schema
+}
+
+// contentOf shows bytes as JSON if they are that, as text if all of it can be printed, and else as a dump.
+func contentOf(b []byte, most int, pretty bool) content {
+	c := content{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
+	if c.Cut {
+		b = wholeCharacters(b[:most])
+	}
+	trimmed := bytes.TrimSpace(b)
+	if !isText(b) {
+		c.Form, c.Text = "hex", strings.TrimSuffix(hex.Dump(b[:min(len(b), 4<<10)]), "\n")
+		c.Cut = c.Cut || len(b) > 4<<10
+		c.Short = hex.EncodeToString(b[:min(len(b), 48)])
+		return c
+	}
+	if !c.Cut && len(trimmed) > 1 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(trimmed) {
+		c.Form = "JSON"
+		var out bytes.Buffer
+		if pretty && json.Indent(&out, trimmed, "", "  ") == nil && out.Len() <= 4*most {
+			b = out.Bytes()
+		}
+	}
+	c.Text = escapeHidden(string(b))
+	short := c.Text
+	if len(short) > 300 {
+		short = strings.ToValidUTF8(short[:300], "") + "…"
+	}
+	c.Short = visible(short)
+	return c
+}
+
+// wholeCharacters removes the last character of a text if its end is missing.
+func wholeCharacters(b []byte) []byte {
+	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
+		if utf8.RuneStart(b[i]) {
+			if !utf8.FullRune(b[i:]) {
+				return b[:i]
+			}
+			break
+		}
+	}
+	return b
+}
+
+// isText reports whether b is text without control characters.
+func isText(b []byte) bool {
+	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
+}
+
+// escapeHidden writes characters that cannot be seen as \u escapes, which JSON reads too. Some of them reverse the order
+// of the text after them. Spaces and what joins letters and emoji stay.
+func escapeHidden(s string) string {
+	hidden := func(r rune) bool {
+		return !unicode.IsPrint(r) && !unicode.IsSpace(r) && r != '\u200c' && r != '\u200d'
+	}
+	if !strings.ContainsFunc(s, hidden) {
+		return s
+	}
+	var b strings.Builder
+	for _, r := range s {
+		switch {
+		case !hidden(r):
+			b.WriteRune(r)
+		case r > 0xffff:
+			high, low := utf16.EncodeRune(r)
+			fmt.Fprintf(&b, `\u%04x\u%04x`, high, low)
+		default:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,178 @@
+package console
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// reader reads records of one partition.
+type reader struct {
+	*visit
+	topic   string
+	slice   *slice
+	find    []byte // in the key, the value or a header; empty: any record
+	key     []byte // the whole key; likewise
+	decoder *decoder
+	limit   int
+	last    bool // keep the last records, not the first
+	budget  *int // bytes that the page may still read
+
+	rows   []recordRow // in no order
+	found  int         // records that were put there
+	seen   int64
+	buffer protocol.RecordsBuffer
+}
+
+var errEnough = errors.New("enough records")
+
+// run reads the records with offsets from from to to, the latter excluded.
+func (r *reader) run(from, to int64) error {
+	r.buffer.MaxDecompressedBytes = decompressedBytes
+	for from < to && *r.budget > 0 {
+		batches, err := r.fetch(from)
+		if err != nil {
+			return err
+		}
+		if len(batches) == 0 {
+			return nil
+		}
+		next, err := r.walk(batches, from, to)
+		if errors.Is(err, errEnough) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if next <= from {
+			return nil
+		}
+		from = next
+	}
+	return nil
+}
+
+func (r *reader) fetch(from int64) ([]byte, error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.ReplicaID, req.MinBytes, req.MaxBytes, req.SessionEpoch = 11, -1, 1, fetchBytes, -1
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = r.slice.partition, from, fetchBytes, -1, -1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	resp, err := ask[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
+	if interbroker.IsTooLarge(err) {
+		return nil, fmt.Errorf("the records from offset %d on were written together and have more than %s, which is too much for this page; %s prints them",
+			from, sizeText(MaxResponseBytes), commandLine("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode != 0 {
+		return nil, protocol.ErrorCode(resp.ErrorCode)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			*r.budget -= len(p.RecordBatches)
+			return p.RecordBatches, denied(p.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
+		}
+	}
+	return nil, nil
+}
+
+// walk looks at the records of whole batches, and returns the offset after the last one.
+func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
+	next = from
+	for len(b) > 0 {
+		h, err := protocol.ParseBatch(b)
+		if errors.Is(err, protocol.ErrBatchTruncated) || err == nil && h.Size() > len(b) {
+			return next, nil
+		}
+		if err != nil {
+			return next, err
+		}
+		if !h.IsControl() {
+			if err := protocol.WalkRecords(b, &h, &r.buffer, func(record *protocol.Record) error { return r.look(record, from, to) }); err != nil {
+				if errors.Is(err, errEnough) {
+					return next, err
+				}
+				return next, fmt.Errorf("the records from offset %d on cannot be read: %w", h.BaseOffset, err)
+			}
+		}
+		next = max(next, h.NextOffset())
+		b = b[h.Size():]
+	}
+	return next, nil
+}
+
+func (r *reader) look(record *protocol.Record, from, to int64) error {
+	if *r.budget -= int(record.SizeBytes); record.Offset >= to || *r.budget <= 0 {
+		return errEnough
+	}
+	if record.Offset < from {
+		return nil
+	}
+	r.seen++
+	if !r.matches(record) {
+		return nil
+	}
+	switch {
+	case len(r.rows) < r.limit:
+		r.rows = append(r.rows, r.decoder.rowOf(r.slice.partition, record))
+	case !r.last:
+		return errEnough
+	default: // in place of the oldest
+		r.rows[r.found%r.limit] = r.decoder.rowOf(r.slice.partition, record)
+	}
+	r.found++
+	return nil
+}
+
+// headersOf returns the headers of a record, and none if they are many: each takes far more memory than in the record.
+func headersOf(r *protocol.Record) []protocol.Header {
+	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes {
+		return nil
+	}
+	return r.AppendHeaders(nil)
+}
+
+func (r *reader) matches(record *protocol.Record) bool {
+	if len(r.key) > 0 && !r.decoder.either(record.Key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
+		return false
+	}
+	has := func(b []byte) bool { return bytes.Contains(b, r.find) }
+	if len(r.find) == 0 || r.decoder.either(record.Key, has) || r.decoder.either(record.Value, has) {
+		return true
+	}
+	for _, h := range headersOf(record) {
+		if has(h.Key) || has(h.Value) {
+			return true
+		}
+	}
+	return false
+}
+
+// headersShown is how many headers of a record a page has.
+const headersShown = 100
+
+// rowOf returns a record as a list has it, without its headers.
+func (d *decoder) rowOf(partition int32, record *protocol.Record) recordRow {
+	return recordRow{Partition: partition, Offset: record.Offset, Time: time.UnixMilli(record.Timestamp), Size: int(record.SizeBytes),
+		Key: d.content(record.Key, shownInList, false), Value: d.content(record.Value, shownInList, false)}
+}
+
+// wholeRecord returns a record as the page about it has it.
+func (d *decoder) wholeRecord(partition int32, record *protocol.Record) recordRow {
+	row := d.rowOf(partition, record)
+	row.Key, row.Value = d.content(record.Key, shownOfKey, true), d.content(record.Value, shownOfValue, true)
+	headers := headersOf(record)
+	for _, h := range headers[:min(len(headers), headersShown)] {
+		row.Headers = append(row.Headers, headerRow{visible(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
+	}
+	return row
+}

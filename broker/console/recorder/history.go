@@ -1,0 +1,151 @@
+package recorder
+
+import (
+	"math/bits"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/broker/places"
+)
+
+const (
+	// Samples is the length of the history.
+	Samples = 180
+
+	// The history has at most twice these numbers of series; see package places.
+	lagSeries   = 6000
+	topicSeries = 3000
+
+	// MaxBytes is the most memory that the history and the refusals take, without the names of groups and topics.
+	MaxBytes = 10 << 20
+)
+
+// Figure is something that has a value in each sample.
+type Figure uint8
+
+// The figures. Rates are per minute, so that slow topics do not round to zero.
+const (
+	BytesIn         Figure = iota // per minute, of a topic
+	BytesOut                      // likewise
+	RecordsIn                     // likewise
+	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
+	Lag                           // records of a partition that a group has not committed
+	DiskUsed                      // percent of the broker's fullest disk
+	figures
+)
+
+// key identifies a series. One without a topic is about the broker: its disks, or the sum of all series that found no place.
+type key struct {
+	figure       Figure
+	partition    int32 // of Lag
+	group, topic string
+}
+
+// reading is the value of a series in one sample.
+type reading struct {
+	key
+	value int64 // negative: not known, the value before is repeated
+}
+
+// series is a ring of values. Sample n is at n % Samples.
+type series struct {
+	values [Samples]small
+	used   int // the last sample with a value above zero
+}
+
+// small is a number that is not negative, in 16 bits: 5 for an exponent and 11 for the digits. It is exact below 2,048 and
+// at most 0.1 % too low above, up to 2^42.
+type small uint16
+
+func smallOf(n int64) small {
+	n = min(n, 1<<42-1)
+	shift := max(0, bits.Len64(uint64(n))-11)
+	return small(int64(shift)<<11 | n>>shift)
+}
+
+func (s small) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
+
+// history has the last samples. A series exists only while one of its values is above zero, so topics without traffic and
+// groups without lag cost nothing.
+type history struct {
+	mu     sync.RWMutex
+	series map[key]*series
+	count  int                   // samples taken so far
+	lags   places.Places[string] // by group
+	topics places.Places[string] // by topic
+}
+
+func newHistory() *history {
+	h := &history{series: map[key]*series{}}
+	h.lags.Most, h.topics.Most = lagSeries, topicSeries
+	return h
+}
+
+// placesOf returns the table in which a series with a topic takes a place, and for which owner.
+func (h *history) placesOf(k key) (*places.Places[string], string) {
+	if k.figure == Lag {
+		return &h.lags, k.group
+	}
+	return &h.topics, k.topic
+}
+
+// add adds a sample. Series that it does not name have the value zero.
+func (h *history) add(sample []reading) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for k, s := range h.series {
+		if s.values[h.count%Samples] = 0; h.count-s.used >= Samples {
+			delete(h.series, k)
+			if k.topic != "" {
+				table, owner := h.placesOf(k)
+				table.Add(owner, -1)
+			}
+		}
+	}
+	var rest [figures]int64
+	for _, r := range sample {
+		if !h.putLocked(r) {
+			rest[r.figure] += r.value
+		}
+	}
+	for f, sum := range rest {
+		h.putLocked(reading{key{figure: Figure(f)}, sum})
+	}
+	h.count++
+}
+
+// putLocked stores a value of the sample that is being added. It reports false if there is no place for its series.
+func (h *history) putLocked(r reading) bool {
+	s := h.series[r.key]
+	if s != nil && r.value < 0 {
+		r.value = s.values[(h.count-1)%Samples].value()
+	}
+	if r.value <= 0 {
+		return true
+	}
+	if s == nil {
+		if table, owner := h.placesOf(r.key); r.topic != "" && (len(r.group) > maxNameBytes || !table.Take(owner)) {
+			return false
+		}
+		s = new(series)
+		h.series[r.key] = s
+	}
+	s.values[h.count%Samples], s.used = smallOf(r.value), h.count
+	return true
+}
+
+// Curve is the values of a figure in the last samples, the newest first.
+type Curve []int64
+
+// curveLocked returns a curve of zeros as long as the history.
+func (h *history) curveLocked() Curve { return make(Curve, min(h.count, Samples)) }
+
+// sumLocked adds the values of a series to a curve, which may be shorter than the history.
+func (h *history) sumLocked(c Curve, s *series) {
+	at := h.count % Samples
+	for age := range c {
+		if at--; at < 0 {
+			at = Samples - 1
+		}
+		c[age] += s.values[at].value()
+	}
+}

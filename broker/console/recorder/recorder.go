@@ -1,0 +1,145 @@
+package recorder
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// maxNameBytes is the length of the longest name of a group, a resource or a principal that is kept.
+const maxNameBytes = 512
+
+// Options of a Recorder. All are required.
+type Options struct {
+	Context  *request.Context
+	Version  string        // of this program
+	Interval time.Duration // between two samples
+	Logs     *log.Manager
+	// Lags calls each for every committed offset of the groups that this broker coordinates. lag is negative if it is not
+	// known.
+	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
+	// Listeners returns the state of the broker's listeners.
+	Listeners func() []Listener
+}
+
+// Recorder is the history and the refusals of one broker.
+type Recorder struct {
+	opts     Options
+	history  *history
+	refusals refusals
+
+	wanted chan struct{} // closed by Begin
+	begin  sync.Once
+	stop   context.CancelFunc
+	done   sync.WaitGroup
+}
+
+// New returns a recorder. It keeps refusals at once, and takes samples after Start and Begin.
+func New(o Options) *Recorder {
+	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
+}
+
+// Begin says that the history is wanted. A broker with a console calls it at its start. On other brokers the first question
+// does, so that a cluster without a console pays nothing.
+func (r *Recorder) Begin() { r.begin.Do(func() { close(r.wanted) }) }
+
+// Start starts the goroutine that takes samples. The broker must serve by then.
+func (r *Recorder) Start(ctx context.Context) {
+	ctx, r.stop = context.WithCancel(ctx)
+	r.done.Go(func() {
+		select {
+		case <-r.wanted:
+		case <-ctx.Done():
+			return
+		}
+		if err := r.run(ctx); err != nil {
+			r.opts.Context.Logger.Error("the history of the console has ended", "err", err)
+		}
+	})
+}
+
+// Close ends the samples, and returns when the last one has been taken. It must not run at the same time as Start.
+func (r *Recorder) Close() {
+	r.stop()
+	r.done.Wait()
+}
+
+func (r *Recorder) run(ctx context.Context) (err error) {
+	defer fault.Recover(&err)
+	tick := time.NewTicker(r.opts.Interval)
+	defer tick.Stop()
+	before, since := r.traffic(), time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		counted, now := r.traffic(), time.Now()
+		r.history.add(r.appendState(rates(before, counted, now.Sub(since))))
+		before, since = counted, now
+	}
+}
+
+// counters are BytesIn, BytesOut and RecordsIn of a topic since its first replica came to this broker.
+type counters [RecordsIn + 1]int64
+
+// traffic returns the counters of the topics that have had traffic.
+func (r *Recorder) traffic() map[string]counters {
+	all := map[string]counters{}
+	for p := range r.opts.Context.Replicas.All() {
+		t := p.Traffic // all replicas of a topic have the same
+		if c := (counters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (counters{}) {
+			all[p.Topic] = c
+		}
+	}
+	return all
+}
+
+// rates returns by how much counters have grown per minute.
+func rates(before, now map[string]counters, passed time.Duration) (sample []reading) {
+	for topic, c := range now {
+		for f, n := range c {
+			if old := before[topic][f]; n >= old { // otherwise the counter has begun anew
+				n -= old
+			}
+			if n > 0 {
+				perMinute := float64(n) / max(passed, time.Millisecond).Minutes()
+				sample = append(sample, reading{key{figure: Figure(f), topic: topic}, max(1, int64(perMinute+0.5))})
+			}
+		}
+	}
+	return sample
+}
+
+// appendState appends the figures that are no rates.
+func (r *Recorder) appendState(sample []reading) []reading {
+	for t := range r.opts.Context.Image().Topics() {
+		behind := int64(0)
+		for _, p := range t.Partitions {
+			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+				behind++
+			}
+		}
+		if behind > 0 {
+			sample = append(sample, reading{key{figure: UnderReplicated, topic: t.Name}, behind})
+		}
+	}
+	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
+		if lag != 0 {
+			sample = append(sample, reading{key{Lag, tp.Partition, group, tp.Topic}, lag})
+		}
+	})
+	fullest := int64(0)
+	for _, d := range r.opts.Logs.Dirs() {
+		if d.Total > 0 {
+			fullest = max(fullest, (d.Total-d.Usable)*100/d.Total)
+		}
+	}
+	return append(sample, reading{key{figure: DiskUsed}, fullest})
+}

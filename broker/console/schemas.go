@@ -1,0 +1,78 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+)
+
+const (
+	decodeTimeout = 5 * time.Second // from the first record of a page that names a schema
+	// maxSchemas is how many schemas a page asks for. Other binary data can look like ids, each record like another one.
+	maxSchemas    = 50
+	decodedInList = 64 << 10 // bytes of JSON of a key or a value that is listed or searched
+)
+
+var schemaNames = map[sr.SchemaType]string{sr.TypeAvro: "Avro", sr.TypeProtobuf: "Protobuf", sr.TypeJSON: "JSON Schema"}
+
+// decoder turns the keys and values of one page into JSON, with the schemas that the person may read.
+type decoder struct {
+	visit   *visit
+	schemas *serde.Schemas // made for the first data that names a schema
+	until   time.Time
+	asked   map[int]bool
+	spent   bool // some data was left as it is because of decodeTimeout or maxSchemas
+}
+
+var errSpent = fmt.Errorf("the page has used up its time for schemas, or has more than %d", maxSchemas)
+
+// decode returns data as JSON. It returns serde.ErrNoSchema if the data names no schema.
+func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error) {
+	id, ok := serde.ID(data)
+	if !ok {
+		return nil, nil, serde.ErrNoSchema
+	}
+	if d.schemas == nil {
+		client, err := d.visit.options.Registry(d.visit.who)
+		if err != nil {
+			return nil, nil, err
+		}
+		d.schemas, d.until, d.asked = serde.NewSchemas(client), time.Now().Add(decodeTimeout), map[int]bool{}
+	}
+	if !d.asked[id] && len(d.asked) == maxSchemas || time.Now().After(d.until) {
+		d.spent = true
+		return nil, nil, errSpent
+	}
+	d.asked[id] = true
+	ctx, cancel := context.WithDeadline(d.visit.ctx, d.until)
+	defer cancel()
+	return d.schemas.Decode(ctx, data, maxBytes)
+}
+
+// content is contentOf for data that may have a schema. If that cannot be read or does not fit, it shows the bytes.
+func (d *decoder) content(data []byte, most int, pretty bool) content {
+	text, codec, err := d.decode(data, max(most, decodedInList))
+	if err == nil {
+		c := contentOf(text, most, pretty)
+		c.Size, c.Form, c.Schema = len(data), schemaNames[codec.Type], codec.ID
+		return c
+	}
+	c := contentOf(data, most, pretty)
+	if err != serde.ErrNoSchema {
+		c.Undecoded = err.Error()
+	}
+	return c
+}
+
+// either reports whether data or its JSON passes a test.
+func (d *decoder) either(data []byte, test func([]byte) bool) bool {
+	if test(data) {
+		return true
+	}
+	text, _, err := d.decode(data, decodedInList)
+	return err == nil && test(text)
+}

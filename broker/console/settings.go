@@ -1,0 +1,179 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+// configured is something that has settings: a topic, a broker, or all brokers.
+type configured struct {
+	kind   kmsg.ConfigResourceType
+	name   string
+	broker int32             // that is asked
+	own    kmsg.ConfigSource // of the settings that a form changes
+	guard  acl.Resource
+}
+
+func configuredTopic(name string) configured {
+	return configured{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
+}
+
+type settingRow struct {
+	Name, Value, Source string
+	Changed             bool // for this topic or broker
+	Fixed               bool // only a restart changes it
+}
+
+// sources names where the value of a setting comes from.
+var sources = map[kmsg.ConfigSource]string{
+	kmsg.ConfigSourceDynamicTopicConfig:         "this topic",
+	kmsg.ConfigSourceDynamicBrokerConfig:        "the broker, while it runs",
+	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "all brokers",
+	kmsg.ConfigSourceStaticBrokerConfig:         "the broker's file",
+	kmsg.ConfigSourceDefaultConfig:              "default",
+}
+
+// settings returns the settings that are not the default, or all. The resource's own come first.
+func (v *visit) settings(of configured, all bool) (rows []settingRow, err error) {
+	req := latest(kmsg.NewPtrDescribeConfigsRequest())
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of.kind, ResourceName: of.name}}
+	resp, err := ask[*kmsg.DescribeConfigsResponse](v.cluster, of.broker, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		if err := denied(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, of.guard); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == of.own, c.ReadOnly}
+			if c.IsSensitive {
+				row.Value = "(secret)"
+			}
+			if all || c.Source != kmsg.ConfigSourceDefaultConfig {
+				rows = append(rows, row)
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b settingRow) int {
+		if a.Changed != b.Changed {
+			if a.Changed {
+				return -1
+			}
+			return 1
+		}
+		return strings.Compare(a.Name, b.Name)
+	})
+	return rows, nil
+}
+
+// assignment splits a line of a form that sets a setting.
+func assignment(line string) (name string, value *string, err error) {
+	name, text, ok := strings.Cut(line, "=")
+	if !ok {
+		return "", nil, inputError(fmt.Sprintf("write settings as name=value, one a line, not as %s", line))
+	}
+	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
+}
+
+func (v *visit) topicSettings() error {
+	c, t, err := v.topicChange("Change settings", "/settings")
+	if err != nil {
+		return err
+	}
+	return v.serveSettings(c, configuredTopic(t.name), "retention.ms=604800000", func(set, reset []string) string {
+		var options []string
+		for _, line := range set {
+			options = append(options, "-c", line)
+		}
+		for _, name := range reset {
+			options = append(options, "-d", name)
+		}
+		return commandFor("topic alter", t.name, options...)
+	})
+}
+
+// brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
+func (v *visit) brokerSettings() error {
+	name := v.r.PathValue("broker")
+	of, words := configured{kmsg.ConfigResourceTypeBroker, "", anyBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, acl.Cluster()}, []string{"cluster"}
+	c := &change{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
+	if name != "all" {
+		info, err := v.describe()
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name })
+		if i < 0 {
+			return inputError("the address names no broker")
+		}
+		of.name, of.broker, of.own = name, info.Brokers[i].ID, kmsg.ConfigSourceDynamicBrokerConfig
+		c.Title, words = "Settings of broker "+name, []string{"broker", name}
+	}
+	c.Action = "/brokers/" + name + "/settings"
+	c.done = c.Action
+	return v.serveSettings(c, of, "log.retention.ms=604800000", func(set, reset []string) string {
+		var commands []string
+		if len(set) > 0 {
+			commands = append(commands, commandLine(slices.Concat([]string{"config", "set"}, words, set)...))
+		}
+		if len(reset) > 0 {
+			commands = append(commands, commandLine(slices.Concat([]string{"config", "delete"}, words, reset)...))
+		}
+		return strings.Join(commands, " && ")
+	})
+}
+
+// serveSettings completes and serves a form that sets some settings and resets others.
+func (v *visit) serveSettings(c *change, of configured, example string, command func(set, reset []string) string) error {
+	c.Fields = []field{
+		{Name: "set", Label: "Set", Value: lines(v.r.PostFormValue("set")), Kind: "lines", Help: "One a line, such as " + example + ". The others stay as they are."},
+		{Name: "reset", Label: "Reset to the default", Value: lines(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one a line."},
+	}
+	set, reset := entries(c.Fields[0].Value), entries(c.Fields[1].Value)
+	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
+		c.Command = command([]string{"KEY=VALUE"}, nil)
+	}
+	if v.asksForCommand(c.Command) {
+		return nil
+	}
+	c.run = func() error { return v.alterSettings(of, set, reset) }
+	c.ShowsSettings, c.All = true, v.value("settings") == "all"
+	var err error
+	if c.Settings, err = v.settings(of, c.All); err != nil {
+		c.Hidden = append(c.Hidden, *v.problemOf(err))
+	}
+	return v.serveChange(c)
+}
+
+func (v *visit) alterSettings(of configured, set, reset []string) error {
+	if len(set)+len(reset) == 0 {
+		return inputError("the form names no setting")
+	}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
+	for _, line := range set {
+		name, value, err := assignment(line)
+		if err != nil {
+			return err
+		}
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
+	}
+	for _, name := range reset {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	req := latest(kmsg.NewPtrIncrementalAlterConfigsRequest())
+	req.Resources = append(req.Resources, resource)
+	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
+	if err != nil {
+		return err
+	}
+	return only(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
+		return denied(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
+	})
+}

@@ -1,0 +1,87 @@
+package broker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/console"
+	"github.com/barnabas-broker/barnabas/broker/console/recorder"
+	"github.com/barnabas-broker/barnabas/broker/httpapi"
+	"github.com/barnabas-broker/barnabas/broker/registry"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// listenConsole opens the listener of the console.
+func (b *Broker) listenConsole(ctx context.Context, l config.Listener, passwords *security.Passwords, schemas *registry.Handler) error {
+	pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
+		Connect: represented{b.handlers, b.peers}.connect, Registry: schemas.Client})
+	provider, err := b.provider()
+	if err != nil {
+		return err
+	}
+	s, err := b.openHTTP(ctx, l, passwords, pages, pages.Site(provider))
+	if err != nil {
+		return err
+	}
+	b.http.servers = append(b.http.servers, s)
+	b.recorder.Begin()
+	return nil
+}
+
+// provider returns the OpenID Connect provider of the console, or nil if none is set.
+func (b *Broker) provider() (*httpapi.Provider, error) {
+	settings := b.opts.Config.Broker().ConsoleOpenID
+	if settings.Issuer == "" {
+		return nil, nil
+	}
+	tokens := loginsOf(b.listeners, (*security.Listener).Bearer)
+	if tokens == nil {
+		return nil, errors.New("barnabas.console.oidc.issuer is set, but no listener has the mechanism OAUTHBEARER, which checks the provider's tokens")
+	}
+	transport, err := tokens.Transport()
+	if err != nil {
+		return nil, err
+	}
+	secret, _ := b.opts.Config.Value("barnabas.console.oidc.client.secret")
+	return httpapi.NewProvider(settings, auth.NewSecret(secret), transport), nil
+}
+
+func (b *Broker) newRecorder() *recorder.Recorder {
+	return recorder.New(recorder.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
+		Logs: b.logs, Lags: b.lags, Listeners: b.listenerStates})
+}
+
+// lags is [recorder.Options].Lags.
+func (b *Broker) lags(each func(group string, partition protocol.TopicPartition, lag int64)) {
+	offsets, ends := b.committedAndEnds()
+	for i := range offsets {
+		o := &offsets[i]
+		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
+		if end := ends[tp]; end >= 0 {
+			lag = max(0, end-o.Offset)
+		}
+		each(o.Group, tp, lag)
+	}
+}
+
+// listenerStates returns the connections and certificates of the listeners for Kafka's clients and for HTTP.
+func (b *Broker) listenerStates() (all []recorder.Listener) {
+	add := func(name string, connections int, expiries []tlsconf.Expiry) {
+		l := recorder.Listener{Name: name, Connections: connections}
+		for _, e := range expiries {
+			l.Certificates = append(l.Certificates, recorder.Certificate{Role: e.Role, Subject: e.Subject, NotAfter: e.NotAfter})
+		}
+		all = append(all, l)
+	}
+	for _, l := range b.listeners {
+		add(l.name, l.Open(), l.security.Expiries())
+	}
+	for _, s := range b.http.servers {
+		add(s.Name(), s.Open(), s.Security().Expiries())
+	}
+	return all
+}

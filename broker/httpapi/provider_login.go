@@ -1,0 +1,165 @@
+package httpapi
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// Paths of a login at a [Provider]. A link leads to the first; the provider sends the browser back to the second.
+const (
+	ProviderPath = "/login/oidc"
+	CallbackPath = "/login/oidc/callback"
+)
+
+const (
+	// attemptLifetime is how long a person may take at the provider.
+	attemptLifetime = 10 * time.Minute
+	maxNextBytes    = 512 // of the page to go to after the login
+	maxCodeBytes    = 4 << 10
+	// providerGuess is the user under which logins at the provider are counted. No login form can name it.
+	providerGuess = "\x00provider"
+)
+
+// attempt is a login at the provider that is under way, by the authorization code flow with PKCE (RFC 7636). The server keeps
+// nothing of it: it goes to the provider and back in the parameter state. Its proof, its nonce and its code verifier are
+// digests of it and of the cookie, so only the browser that began it can end it. A login replaces the cookie.
+type attempt struct {
+	server  *Server
+	browser sessionKey
+	text    string // random value, end in Unix seconds and next page, with spaces between them
+}
+
+func (a *attempt) derive(purpose string) string {
+	d := a.server.digest(purpose + " " + string(a.browser[:]) + a.text)
+	return base64.RawURLEncoding.EncodeToString(d[:])
+}
+
+func (a *attempt) state() string {
+	return a.derive("state") + "." + base64.RawURLEncoding.EncodeToString([]byte(a.text))
+}
+
+// attemptOf returns the attempt of a state, and the page to go to. It reports false unless this browser has begun it, not
+// long ago.
+func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *attempt, next string, ok bool) {
+	_, encoded, _ := strings.Cut(state, ".")
+	text, _ := base64.RawURLEncoding.DecodeString(encoded)
+	a = &attempt{s, browser, string(text)}
+	if !hmac.Equal([]byte(a.state()), []byte(state)) {
+		return nil, "", false
+	}
+	words := strings.SplitN(a.text, " ", 3)
+	end, _ := strconv.ParseInt(words[1], 10, 64)
+	return a, words[2], now.Unix() <= end
+}
+
+func (s *Server) newAttempt(browser sessionKey, next string, now time.Time) *attempt {
+	if len(next) > maxNextBytes {
+		next = "/"
+	}
+	return &attempt{s, browser, fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
+}
+
+// redirectURL returns the address to which the provider sends the browser back. The provider accepts only those that are
+// registered there.
+func (p *Provider) redirectURL(r *http.Request) string {
+	switch {
+	case p.settings.ConsoleURL != "":
+		return strings.TrimSuffix(p.settings.ConsoleURL, "/") + CallbackPath
+	case r.TLS != nil:
+		return "https://" + r.Host + CallbackPath
+	}
+	return "http://" + r.Host + CallbackPath
+}
+
+// toProvider begins a login: it sends the browser to the provider.
+func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sessionKey) {
+	p := s.opts.Site.Provider
+	e, err := p.endpoints()
+	if err != nil {
+		x := s.opts.Context
+		if skipped, ok := x.Refusals.Say("", "provider", s.Name(), time.Now()); ok {
+			x.Logger.Warn("the OpenID Connect provider cannot be used", "issuer", p.settings.Issuer, "err", err, "repeated", skipped)
+		}
+		s.opts.Site.Public(w, r, http.StatusBadGateway, "the provider cannot be used now; the broker's log says why")
+		return
+	}
+	a := s.newAttempt(browser, r.URL.Query().Get("next"), time.Now())
+	challenge := sha256.Sum256([]byte(a.derive("verifier")))
+	scopes := p.settings.Scopes
+	if !slices.Contains(scopes, "openid") {
+		scopes = append([]string{"openid"}, scopes...)
+	}
+	to, _ := url.Parse(e.Authorization) // discover has parsed it
+	q := to.Query()
+	for name, value := range map[string]string{"response_type": "code", "client_id": p.settings.ClientID, "redirect_uri": p.redirectURL(r),
+		"scope": strings.Join(scopes, " "), "state": a.state(), "nonce": a.derive("nonce"),
+		"code_challenge": base64.RawURLEncoding.EncodeToString(challenge[:]), "code_challenge_method": "S256"} {
+		q.Set(name, value)
+	}
+	to.RawQuery = q.Encode()
+	http.Redirect(w, r, to.String(), http.StatusSeeOther)
+}
+
+// fromProvider ends a login. The principal is the one that OAUTHBEARER gives for the access token, and the session ends
+// with that token.
+func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connection, browser sessionKey) {
+	site, q := s.opts.Site, r.URL.Query()
+	a, next, ok := s.attemptOf(q.Get("state"), browser, time.Now())
+	if !ok {
+		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was begun in another browser: log in again")
+		return
+	}
+	network := auth.NetworkOf(c.address)
+	if !s.mayGuess(w, r, network, providerGuess) { // every client can make the broker ask the provider
+		return
+	}
+	who, err := s.providerIdentity(r, c, a, q)
+	if err != nil {
+		s.failed(c, "OIDC", err)
+		site.Public(w, r, http.StatusUnauthorized, "the login at the provider has failed; the broker's log says why")
+		return
+	}
+	s.guesses.succeeded(network, providerGuess, time.Now())
+	c.login.known = false // this login has an event of its own
+	f := s.record(c, "OIDC", who.Principal)
+	c.login.known = false // this connection may have other sessions, or none
+	if f != nil {
+		site.Public(w, r, f.status, f.message)
+		return
+	}
+	s.beginSession(w, r, browser, who.Principal, who.ExpiresAt, next)
+}
+
+func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (*auth.Identity, error) {
+	p := s.opts.Site.Provider
+	switch code := q.Get("code"); {
+	case q.Has("iss") && q.Get("iss") != p.settings.Issuer: // RFC 9207
+		return nil, errors.New("the answer is of another issuer")
+	case code == "" || len(code) > maxCodeBytes:
+		return nil, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
+	}
+	token, err := p.redeem(r.Context(), q.Get("code"), p.redirectURL(r), a.derive("verifier"), a.derive("nonce"))
+	if err != nil {
+		return nil, err
+	}
+	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
+	if err != nil {
+		return nil, fmt.Errorf("the access token: %w", err)
+	}
+	if !time.Now().Before(who.ExpiresAt) { // OAUTHBEARER allows for clocks that differ
+		return nil, errors.New("the access token has expired")
+	}
+	return who, nil
+}
