@@ -9,14 +9,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // consumeOptions are the options of a consumer. The flags of consume set them.
@@ -34,7 +32,7 @@ type consumeOptions struct {
 	readCommitted bool
 }
 
-// endedWait is how long no record must have come before a reader counts as being at the end. Its
+// endedWait is how long no record must have come before a reader looks whether it is at the end. Its
 // position does not always tell: the last offsets may have no records that a client gets.
 const endedWait = time.Second
 
@@ -136,57 +134,19 @@ type consumer struct {
 	write func([]byte, *kgo.Record) ([]byte, error)
 	out   *bufio.Writer
 
-	// ends has the end offset of each partition that is not read to its end yet, with --exit outside a group.
-	ends     map[partitionKey]int64
+	// ends has what is left of each partition that is not read to its end yet, with --exit outside a group.
+	ends     map[partitionKey]*remainder
 	assigned atomic.Bool // the group has given us partitions
 	left     time.Time   // when the group was lost or could not be joined last; zero: never
 	leftErr  error       // why
 	read     int64
 	unread   []error // why partitions are not read
-	answers  fetchAnswers
-}
-
-// fetchAnswers notes when each broker has last answered fetches. While a broker does not answer, it is not known whether its partitions
-// are at their end.
-type fetchAnswers struct {
-	mu     sync.Mutex
-	latest map[int32][2]time.Time // of the last two, by broker
-}
-
-// OnBrokerRead implements kgo.HookBrokerRead.
-func (f *fetchAnswers) OnBrokerRead(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
-	if key != kmsg.Fetch.Int16() || err != nil {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.latest == nil {
-		f.latest = map[int32][2]time.Time{}
-	}
-	f.latest[broker.NodeID] = [2]time.Time{time.Now(), f.latest[broker.NodeID][0]}
-}
-
-// twiceSince reports whether a broker has answered two fetches since a time. The second of them was then sent after that time.
-func (f *fetchAnswers) twiceSince(broker int32, t time.Time) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.latest[broker][1].After(t)
-}
-
-// silent returns a partition that may have more records, because its leader has not answered fetches since a time.
-func (c *consumer) silent(since time.Time) (key partitionKey, found bool) {
-	for key := range c.ends {
-		if leader, _, err := c.cl.PartitionLeader(key.topic, key.partition); err != nil || !c.answers.twiceSince(leader, since) {
-			return key, true
-		}
-	}
-	return key, false
 }
 
 // consume prints records until a condition to stop holds, and returns how many it printed.
 func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte, error)) (int64, error) {
 	c := &consumer{e: e, o: &o, write: write, out: bufio.NewWriterSize(e.stdout, 64<<10)}
-	opts := []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.WithHooks(&c.answers)}
+	opts := []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords()}
 	if o.readCommitted {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -240,7 +200,7 @@ func (c *consumer) begin() error {
 		if end, err = list(ctx, c.o.topics...); err != nil {
 			return failed(err, "cannot list offsets")
 		}
-		c.ends = map[partitionKey]int64{}
+		c.ends = map[partitionKey]*remainder{}
 	}
 	starts := map[string]map[int32]kgo.Offset{}
 	for _, topic := range c.o.topics {
@@ -258,10 +218,17 @@ func (c *consumer) begin() error {
 				c.unread = append(c.unread, failed(errors.Join(o.Err, orUnknown(ok)), "cannot read %s-%d", topic, p))
 				continue
 			}
-			starts[topic][p] = kgo.NewOffset().At(o.Offset)
-			if e, ok := end.Lookup(topic, p); ok && e.Err == nil && o.Offset < e.Offset {
-				c.ends[partitionKey{topic, p}] = e.Offset
+			if c.o.exit {
+				last, err := listedOffset(end, topic, p)
+				if err != nil {
+					c.unread = append(c.unread, failed(err, "cannot read %s-%d", topic, p))
+					continue
+				}
+				if o.Offset < last {
+					c.ends[partitionKey{topic, p}] = &remainder{topicID: m.Topics[topic].ID, next: o.Offset, end: last}
+				}
 			}
+			starts[topic][p] = kgo.NewOffset().At(o.Offset)
 		}
 	}
 	if !slices.ContainsFunc(c.o.topics, func(topic string) bool { return len(starts[topic]) > 0 }) {
@@ -391,9 +358,14 @@ func (c *consumer) poll() error {
 		case o.group != "" && !c.assigned.Load() && o.wait == 0:
 			lastCame, asked = time.Now(), time.Now() // the group is still gathering
 		case idle > 0 && time.Since(asked) >= idle:
-			if key, silent := c.silent(lastCame); silent && o.wait == 0 {
-				if time.Since(lastCame) >= c.e.timeout {
-					return failed(context.DeadlineExceeded, "cannot read %s-%d to its end", key.topic, key.partition)
+			if len(c.ends) > 0 && o.wait == 0 {
+				if c.skipEmpty() {
+					lastCame = time.Now()
+				}
+				for key, left := range c.ends {
+					if time.Since(lastCame) >= c.e.timeout {
+						return failed(cmp.Or(left.err, context.DeadlineExceeded), "cannot read %s-%d to its end", key.topic, key.partition)
+					}
 				}
 				asked = time.Now()
 				continue
@@ -448,7 +420,5 @@ func (c *consumer) idleLimit() time.Duration {
 // reached notes how far a partition has been read.
 func (c *consumer) reached(r *kgo.Record) {
 	key := partitionKey{r.Topic, r.Partition}
-	if end, ok := c.ends[key]; ok && r.Offset+1 >= end {
-		delete(c.ends, key)
-	}
+	c.advance(key, r.Offset+1)
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -82,7 +83,11 @@ func (m *masks) apply(r *kgo.Record) error {
 			return fmt.Errorf("the %s at offset %d of %s-%d is not JSON, so %s cannot be masked in it (--mask %s masks all of it): %w",
 				k.part, r.Offset, r.Topic, r.Partition, strings.Join(k.path, "."), k.part, err)
 		}
-		if m.field(document, k.path) {
+		found, err := m.field(document, k.path)
+		if err != nil {
+			return fmt.Errorf("%s cannot be masked at offset %d of %s-%d: %w", k.text, r.Offset, r.Topic, r.Partition, err)
+		}
+		if found {
 			k.found++
 		}
 		var b bytes.Buffer
@@ -118,25 +123,34 @@ func decodeDocument(b []byte) (document any, err error) {
 	return document, nil
 }
 
-// field masks a field below a value, in each element of lists on the way. It reports whether the field is there.
-func (m *masks) field(v any, path []string) (found bool) {
+// field masks a field below a value, in each element of lists on the way. It reports whether the field is there. It returns
+// an error if a string on the way may be a document with the field.
+func (m *masks) field(v any, path []string) (found bool, err error) {
 	switch v := v.(type) {
+	case string:
+		if strings.Contains(v, `"`+path[0]) {
+			return false, fmt.Errorf("the field %s is inside of a string; mask all of that string", path[0])
+		}
 	case []any:
 		for _, e := range v {
-			found = m.field(e, path) || found
+			here, err := m.field(e, path)
+			if err != nil {
+				return false, err
+			}
+			found = found || here
 		}
 	case map[string]any:
 		inner, ok := v[path[0]]
 		switch {
 		case !ok:
-			return false
+			return false, nil
 		case len(path) > 1:
 			return m.field(inner, path[1:])
 		}
 		v[path[0]] = m.value(inner)
-		return true
+		return true, nil
 	}
-	return found
+	return found, nil
 }
 
 // value returns the replacement of a value, which has its type.
@@ -145,7 +159,7 @@ func (m *masks) value(v any) any {
 	case string:
 		return m.word([]byte(v))
 	case json.Number:
-		return json.Number(fmt.Sprint(binary.BigEndian.Uint32(m.digest([]byte(v.String()))) % 1_000_000))
+		return json.Number(fmt.Sprint(m.number(v.String())))
 	case bool:
 		return false
 	case []any:
@@ -158,6 +172,33 @@ func (m *masks) value(v any) any {
 		}
 	}
 	return v
+}
+
+// number returns the replacement of a number. Different integers must stay different, because compaction keeps only one
+// record of a key. An integer of 32 bits becomes another one with its sign; larger ones get 53 bits.
+func (m *masks) number(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 32)
+	switch {
+	case strings.ContainsAny(text, ".eE"):
+		return int64(binary.BigEndian.Uint32(m.digest([]byte(text))) % 1_000_000)
+	case err != nil:
+		return 1<<52 | int64(binary.BigEndian.Uint64(m.digest([]byte(text)))>>12)
+	case n < 0:
+		return ^int64(m.permute(uint32(^n)))
+	}
+	return int64(m.permute(uint32(n)))
+}
+
+// permute maps the numbers of 31 bits one to one. It is a Feistel network of 32 bits, applied until the result has 31.
+func (m *masks) permute(n uint32) uint32 {
+	for {
+		for round := range byte(4) {
+			n = n<<16 | (n>>16 ^ uint32(binary.BigEndian.Uint16(m.digest([]byte{round, byte(n >> 8), byte(n)}))))
+		}
+		if n < 1<<31 {
+			return n
+		}
+	}
 }
 
 func (m *masks) word(b []byte) string { return "masked-" + hex.EncodeToString(m.digest(b)[:8]) }
