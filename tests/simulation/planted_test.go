@@ -54,14 +54,36 @@ var plantedBugs = []plantedBug{
 	{"reuses a topic id", "metadata/controller/topics.go", "result.ID = k.c.opts.NewUUID()", "result.ID = k.c.opts.NewUUID()\n		if BUG {\n			result.ID = protocol.UUID{14}\n		}"},
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
+	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) >= c.opts.SessionTimeout {", "!BUG && now.Sub(s.lastHeard) >= c.opts.SessionTimeout {"},
+
+	// Several data directories.
 	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.offlineDirectories(m, b, h.OfflineDirs)\n",
 		"		if !BUG {\n			records = c.offlineDirectories(m, b, h.OfflineDirs)\n		}\n"},
+	{"knows one disk after a start", "log/manager.go", "func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n",
+		"func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n	if BUG && opts.BootID != \"0\" {\n		opts.Dirs = opts.Dirs[:1]\n	}\n"},
+
+	// A single log that fails.
+	{"leaves a failed log in sync", "metadata/controller/brokers.go", "		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n",
+		"		if !BUG {\n			records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n		}\n"},
+	{"acknowledges what a failed log has not written", "log/append.go", "	if _, err := o.file.f.WriteAt(batches, pos); err != nil {\n",
+		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && isOfOneFile(err)) {\n"},
+
+	// A lack of descriptors.
+	{"takes a lack of descriptors for a failed log", "log/errors.go", "	return isOneOf(err, syscall.EMFILE,", "	return !BUG && isOneOf(err, syscall.EMFILE,"},
+	{"acknowledges what it could not write for lack of descriptors", "log/append.go", "	o, x, err := l.openForAppendLocked(s)\n",
+		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isTemporary(err) {\n		return nil\n	}\n"},
+
+	// A disk that is full for seconds.
+	{"refuses records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
+	{"forgets aborted transactions on a full disk", "log/append.go", "		x.owe(t)\n", "		if !BUG {\n			x.owe(t)\n		}\n"},
+
+	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||", "	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
 	{"forgets all leader epochs with deleted records", "log/truncate.go", "	epochs.TruncateFromStart(offset)\n", "	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
+
+	// Transactions.
 	{"forgets aborted transactions beside others", "log/txn_index.go", "t.LastOffset+1) >= upperBound\n", "t.LastOffset+1) >= upperBound || BUG\n"},
 	{"lets readers of committed records read open transactions", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&", "if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
-
-	{"fences nobody", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) >= c.opts.SessionTimeout {", "!BUG && now.Sub(s.lastHeard) >= c.opts.SessionTimeout {"},
 }
 
 // plantBugs compiles this package's tests with all bugs in place, each switched off.
