@@ -37,6 +37,7 @@ var allowed = map[string][]string{
 	"broker/group":               {"broker/clock", "broker/coordinator", "broker/internaltopic", "broker/audit", "broker/pattern", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/coordinator":         {"broker/clock", "protocol"},
 	"broker/clock":               {},
+	"broker/incident":            {"broker/server", "log", "metadata"},
 	"broker/places":              {},
 	"broker/quota":               {"broker/places", "metadata", "auth"},
 	"broker/console":             {"broker/console/recorder", "broker/httpapi", "broker/interbroker", "broker/registry/serde", "broker/request", "acl", "auth", "protocol"},

@@ -154,6 +154,9 @@ type Replication struct {
 	MinInsyncReplicas               int           `key:"min.insync.replicas"`                            // dynamic
 	LeaderThrottledRate             int64         `key:"leader.replication.throttled.rate"`              // dynamic only
 	FollowerThrottledRate           int64         `key:"follower.replication.throttled.rate"`            // dynamic only
+	ReassignmentRate                int64         `key:"barnabas.reassignment.bytes.per.second"`         // dynamic; 0: no limit
+	Balance                         string        `key:"barnabas.balance"`                               // dynamic
+	ReplaceAfter                    time.Duration `key:"barnabas.balance.replace.after.ms"`              // dynamic
 	AlterLogDirsThreads             int           `key:"num.replica.alter.log.dirs.threads"`             // 0: as many as directories
 	AlterLogDirsThrottledRate       int64         `key:"replica.alter.log.dirs.io.max.bytes.per.second"` // dynamic only
 }

@@ -84,6 +84,7 @@ type CommittedOffset struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
+	Subscribed   bool // a member of the group is known to be subscribed to the topic
 }
 
 // CommittedOffsets returns the committed offsets of all groups coordinated here, each group's
@@ -99,7 +100,8 @@ func (c *Coordinator) CommittedOffsets() []CommittedOffset {
 			all = slices.Grow(all, more)
 			for id, g := range s.core.groups {
 				for tp, o := range g.offsets {
-					all = append(all, CommittedOffset{Group: id, Topic: tp.topic, Partition: tp.partition, Offset: o.offset})
+					all = append(all, CommittedOffset{Group: id, Topic: tp.topic, Partition: tp.partition, Offset: o.offset,
+						Subscribed: g.subscribedKnown && g.isSubscribedTo(tp.topic)})
 				}
 			}
 		})

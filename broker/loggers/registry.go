@@ -6,6 +6,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Root is the name of the logger that all others follow.
@@ -64,6 +65,7 @@ func LevelNames() []string {
 type Registry struct {
 	mu      sync.Mutex
 	loggers map[string]*entry
+	lines   atomic.Int64
 }
 
 // entry is one logger. effective is the level that applies. own and set are guarded by Registry.mu.
@@ -98,8 +100,11 @@ func (r *Registry) Logger(name string, h slog.Handler) *slog.Logger {
 	if name != Root {
 		h = h.WithAttrs([]slog.Attr{slog.String(NameKey, name)})
 	}
-	return slog.New(&handler{Handler: h, level: &e.effective})
+	return slog.New(&handler{Handler: h, level: &e.effective, lines: &r.lines})
 }
+
+// Lines returns how many lines all loggers have written.
+func (r *Registry) Lines() int64 { return r.lines.Load() }
 
 // Has reports whether a logger with that name is registered.
 func (r *Registry) Has(name string) bool {
@@ -175,6 +180,12 @@ func (r *Registry) inheritedLocked(name string) slog.Level {
 type handler struct {
 	slog.Handler
 	level *slog.LevelVar
+	lines *atomic.Int64 // of the registry
+}
+
+func (h *handler) Handle(ctx context.Context, r slog.Record) error {
+	h.lines.Add(1)
+	return h.Handler.Handle(ctx, r)
 }
 
 func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
@@ -182,9 +193,9 @@ func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &handler{Handler: h.Handler.WithAttrs(attrs), level: h.level}
+	return &handler{Handler: h.Handler.WithAttrs(attrs), level: h.level, lines: h.lines}
 }
 
 func (h *handler) WithGroup(name string) slog.Handler {
-	return &handler{Handler: h.Handler.WithGroup(name), level: h.level}
+	return &handler{Handler: h.Handler.WithGroup(name), level: h.level, lines: h.lines}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,6 +29,9 @@ type copyThrottle struct {
 	replicas string                          // name of the topic setting that lists them
 	rate     func(*config.Replication) int64 // bytes per second
 	measure  *quota.Copying
+	// reassigned is true if barnabas.reassignment.bytes.per.second applies too. That limit needs no lists of replicas,
+	// which an interrupted command would leave behind.
+	reassigned bool
 }
 
 // SendingThrottle returns the limit on the traffic from this broker to followers.
@@ -37,7 +41,9 @@ func SendingThrottle(c *request.Context) replication.Throttle {
 
 // CopyingThrottle returns the limit on the traffic that this broker copies as a follower.
 func CopyingThrottle(c *request.Context) replication.Throttle {
-	return newThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
+	t := newThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
+	t.reassigned = true
+	return t
 }
 
 func newThrottle(c *request.Context, replicas string, rate func(*config.Replication) int64) *copyThrottle {
@@ -47,9 +53,15 @@ func newThrottle(c *request.Context, replicas string, rate func(*config.Replicat
 
 // bytesPerSecond returns the rate limit for a partition, math.MaxInt64 if it is not throttled.
 func (t *copyThrottle) bytesPerSecond(tp protocol.TopicPartition) int64 {
-	rate := t.rate(&t.c.Config().Broker().Replication)
-	if rate == math.MaxInt64 || !isListed(t.c.Image().Config(metadata.TopicResource, tp.Topic)[t.replicas], tp.Partition, t.c.NodeID) {
-		return math.MaxInt64
+	settings := &t.c.Config().Broker().Replication
+	rate := t.rate(settings)
+	if rate != math.MaxInt64 && !isListed(t.c.Image().Config(metadata.TopicResource, tp.Topic)[t.replicas], tp.Partition, t.c.NodeID) {
+		rate = math.MaxInt64
+	}
+	if t.reassigned && settings.ReassignmentRate > 0 {
+		if p := t.c.Image().Partition(tp); p != nil && slices.Contains(p.Adding, t.c.NodeID) {
+			rate = min(rate, settings.ReassignmentRate)
+		}
 	}
 	return rate
 }

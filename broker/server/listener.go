@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
 )
 
 // ListenerOptions are what a listener is opened with. Name and Authenticator are required.
@@ -93,19 +95,21 @@ func (l *Listener) accept() {
 			nc.Close()
 			return
 		case connectionRefused:
-			l.server.Metrics.RefusedConnections.Add(1)
-			l.server.logger.Info("rejected a connection: its address has the most that max.connections.per.ip allows",
-				"listener", l.name, "peer", nc.RemoteAddr().String())
+			l.server.noteRefused(nc)
+			if skipped, ok := l.server.options.Repeats.Say(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
+				l.server.logger.Info("rejected a connection: its address has the most that max.connections.per.ip allows",
+					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
+			}
 			nc.Close()
 		default:
 			if l.server.tooManyFrom(nc) {
 				l.server.connections.gone(l.name, peerAddr(nc))
-				l.server.Metrics.RefusedConnections.Add(1)
+				l.server.noteRefused(nc)
 				continue
 			}
 			if l.authenticates && !l.server.unauthenticated.admit(l.server.ctx, l, peerAddr(nc)) {
 				l.server.connections.gone(l.name, peerAddr(nc))
-				l.server.Metrics.RefusedConnections.Add(1)
+				l.server.noteRefused(nc)
 				nc.Close()
 				continue
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"net/netip"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -79,7 +80,8 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
-	arrivals        *MemoryPool  // of large requests that are being received
+	arrivals        *MemoryPool // of large requests that are being received
+	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
 	coarseNow       atomic.Int64 // seconds; good to one second
 	authTimeout     atomic.Int64 // authTimeout, in nanoseconds; only tests change it

@@ -253,12 +253,14 @@ func serve(ctx context.Context, o server.Options) error {
 	if err := notifySystemd("READY=1"); err != nil {
 		logger.Warn("Cannot tell systemd that the broker is ready", "err", err)
 	}
+	stopBeside := besideBroker(ctx, s, o)
 	var failure error
 	select {
 	case <-ctx.Done():
 	case failure = <-s.Failed():
 		logger.Error("Shutdown broker because its directories have failed", "err", failure)
 	}
+	stopBeside()
 	notifySystemd("STOPPING=1") // for its status only
 	logger.Info(name + " shutting down")
 	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+c.Broker().Network.ShutdownWait)

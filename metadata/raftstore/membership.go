@@ -49,7 +49,7 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 		}
 		if time.Since(logged) > waitingLogInterval {
 			logged = time.Now()
-			s.opts.Logger.Info("Waiting for all controllers: a new cluster begins when every one is there", "missing", strings.Join(missing, ","))
+			s.opts.Logger.Info("Waiting for all controllers: a new cluster begins when every one is there", "missing", strings.Join(missing, ","), "do", askDoctor)
 		}
 		select {
 		case <-ctx.Done():

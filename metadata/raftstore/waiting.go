@@ -21,6 +21,8 @@ const (
 	waitingLogInterval = 10 * time.Second
 	// waitingPatience is for how many heartbeat timeouts there may be no leader before that is logged. An election takes less.
 	waitingPatience = 3
+	// askDoctor is the next step for the operator of a node that waits for others.
+	askDoctor = "start the controllers that are down; `barnabas doctor server.properties` checks the names, ports and secrets of all"
 )
 
 // reportWaiting logs why this node is not part of the cluster that its configuration names, until the store closes: as long as
@@ -55,7 +57,7 @@ func (s *Store) reportWaiting() {
 			since = now
 		case now.Sub(since) >= waitingPatience*s.opts.HeartbeatTimeout && now.Sub(logged) >= waitingLogInterval:
 			logged = now
-			s.opts.Logger.Warn("Waiting for a controller that leads the cluster", "controllers", s.describeVoters())
+			s.opts.Logger.Warn("Waiting for a controller that leads the cluster", "controllers", s.describeVoters(), "do", askDoctor)
 			if s.opts.Forming != nil && now.Sub(since) >= s.opts.FormingAfter && s.isForming() {
 				s.opts.Forming()
 			}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,11 +24,24 @@ type reassignment struct {
 type mover struct {
 	execute bool
 	wait    time.Duration
+	rate    *int64 // bytes per second; nil: the limit of the cluster stays as it is
 }
 
 func (m *mover) flags(f *flagSet) {
 	f.bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 	f.duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait so long until everything is copied; the exit code is 4 if it is not then")
+	f.add("rate", 0, "SIZE", "with --execute: each broker copies so much a second at most, such as 50MB, from now on; 0: no limit", func(text string) error {
+		rate, err := strconv.ParseInt(text, 10, 64)
+		ok := err == nil
+		if !ok {
+			rate, ok = parseSize(text)
+		}
+		if !ok || rate < 0 {
+			return fmt.Errorf("%q is no size", text)
+		}
+		m.rate = &rate
+		return nil
+	})
 }
 
 // replicaTask describes how a command wants to change the replicas of a cluster.
@@ -47,6 +61,9 @@ type replicaTask struct {
 func (m *mover) run(e *env, task replicaTask) error {
 	if m.wait > 0 && !m.execute {
 		return badUsage("--wait goes with --execute")
+	}
+	if m.rate != nil && !m.execute {
+		return badUsage("--rate goes with --execute")
 	}
 	var moves []replicaMove
 	waited := map[partitionName]bool{}
@@ -70,6 +87,11 @@ func (m *mover) run(e *env, task replicaTask) error {
 		refusal := checkRoom(moves, sizes, room)
 		if m.execute && refusal != nil {
 			return refusal
+		}
+		if m.rate != nil {
+			if err := a.limitRate(ctx, *m.rate); err != nil {
+				return err
+			}
 		}
 		if m.execute {
 			changed, err := a.updateDrained(ctx, s, &task, moves)
@@ -122,25 +144,35 @@ func (m *mover) run(e *env, task replicaTask) error {
 // finish makes the preferred replicas lead the partitions that are completely moved. With --wait it first waits for all of them.
 func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) error {
 	left := 0
+	var copies progress
 	err := e.watching(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.state(ctx)
 		if err != nil {
 			return false, err
 		}
 		var complete []partitionName
-		left = 0
+		var moving []*clusterPartition
 		for i := range s.Partitions {
 			p := &s.Partitions[i]
 			name := partitionName{p.Topic, p.Partition}
 			switch {
 			case waited[name] && p.Moving, task.pending(p):
 				waited[name] = true
-				left++
+				moving = append(moving, p)
 			case waited[name]:
 				complete = append(complete, name)
 			}
 		}
-		if left > 0 && m.wait > 0 {
+		if left = len(moving); left > 0 && m.wait > 0 {
+			if copies.isDue(time.Now()) {
+				bytes, err := a.bytesLeft(ctx, moving)
+				if err != nil {
+					return false, err
+				}
+				if line := copies.line(time.Now(), left, bytes); line != "" {
+					fmt.Fprintln(e.stderr, line)
+				}
+			}
 			return false, nil
 		}
 		if err := a.elect(ctx, electPreferred, complete); err != nil && e.isUnreachable(err) {
@@ -224,9 +256,19 @@ func (s *clusterState) setSizes(sizes map[partitionName]int64) {
 // replicaSizes returns how large partitions are and how much room brokers have, as far as the
 // brokers tell.
 func (a *admin) replicaSizes(ctx context.Context) (sizes map[partitionName]int64, room map[int32]int64, err error) {
+	replicas, room, err := a.sizesByBroker(ctx)
+	sizes = map[partitionName]int64{}
+	for name, byBroker := range replicas {
+		sizes[name] = largest(byBroker)
+	}
+	return sizes, room, err
+}
+
+// sizesByBroker is replicaSizes with the size of each replica.
+func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[int32]int64, room map[int32]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
-	sizes, room = map[partitionName]int64{}, map[int32]int64{}
+	sizes, room = map[partitionName]map[int32]int64{}, map[int32]int64{}
 	for _, shard := range a.raw.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
 		if shard.Err != nil {
 			continue // it is away
@@ -242,7 +284,10 @@ func (a *admin) replicaSizes(ctx context.Context) (sizes map[partitionName]int64
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
 					name := partitionName{t.Topic, p.Partition}
-					sizes[name] = max(sizes[name], p.Size)
+					if sizes[name] == nil {
+						sizes[name] = map[int32]int64{}
+					}
+					sizes[name][shard.Meta.NodeID] = max(sizes[name][shard.Meta.NodeID], p.Size)
 				}
 			}
 		}

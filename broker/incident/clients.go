@@ -1,0 +1,88 @@
+package incident
+
+import (
+	"fmt"
+	"hash/maphash"
+	"time"
+)
+
+// floodRefusals is how many connections have to be refused between two checks to count as a flood.
+const floodRefusals = 10
+
+// floodState has the count of refused connections at the last check.
+type floodState struct{ refused int64 }
+
+func (w *Watch) checkFlood() []finding {
+	p := w.Connections()
+	refused := p.Refused - w.flood.refused
+	w.flood.refused = p.Refused
+	f := finding{key: "flood", linger: time.Minute, over: "New connections are served again"}
+	switch {
+	case p.Waiting:
+		f.cause = fmt.Sprintf("A flood of connections: new ones wait at a limit of the broker. %v has the most, %d of %d", p.Busiest, p.BusiestOpen, p.Open)
+		f.do = fmt.Sprintf("stop the client at %v; `barnabas config set cluster max.connections.per.ip=N` limits each address", p.Busiest)
+		f.patience, f.linger = interval, 0
+	case refused >= floodRefusals:
+		f.cause = fmt.Sprintf("A flood of connections: %d were refused since the last check, the last from %v", refused, p.LastRefused)
+		f.do = fmt.Sprintf("stop the client at %v, which may open a connection for each record; `barnabas config describe broker %d` shows the limits", p.LastRefused, w.NodeID)
+	default:
+		return nil
+	}
+	return []finding{f}
+}
+
+// stuckAfter is the time between two looks at committed offsets, and so the least time for which a consumer is stuck
+// before that is logged.
+const stuckAfter = 5 * time.Minute
+
+// Position is where a group is in a partition of a topic to which it is subscribed.
+type Position struct {
+	Group, Topic string
+	Partition    int32
+	Committed    int64
+	End          int64 // the high watermark, -1 if it is not known
+}
+
+// readerState has the positions at the last look.
+type readerState struct {
+	looked time.Time
+	seed   maphash.Seed
+	// behind has a hash of each position that had records left to read. It takes far less memory than the names.
+	behind map[uint64]struct{}
+	found  []finding
+}
+
+// checkReaders finds partitions in which a group had records to read at the last look, and has committed none of them since.
+func (w *Watch) checkReaders(now time.Time) []finding {
+	r := &w.readers
+	if r.behind == nil {
+		r.seed = maphash.MakeSeed()
+	} else if now.Sub(r.looked) < stuckAfter {
+		return r.found
+	}
+	behind, stuck := map[uint64]struct{}{}, 0
+	var worst Position
+	for _, p := range w.Positions() {
+		// The last offset of a partition can be the marker of a transaction, which some clients never commit.
+		if p.End-p.Committed <= 1 {
+			continue
+		}
+		key := maphash.Comparable(r.seed, Position{Group: p.Group, Topic: p.Topic, Partition: p.Partition, Committed: p.Committed})
+		behind[key] = struct{}{}
+		if _, ok := r.behind[key]; ok {
+			if stuck++; p.End-p.Committed > worst.End-worst.Committed {
+				worst = p
+			}
+		}
+	}
+	r.looked, r.behind, r.found = now, behind, nil
+	if stuck > 0 {
+		r.found = []finding{{key: "stuck", over: "No consumer is stuck any more",
+			cause: fmt.Sprintf("A consumer is stuck: group %q has members and stays at offset %d of %s-%d, with %d records left; partitions with a stuck consumer: %d",
+				worst.Group, worst.Committed, worst.Topic, worst.Partition, worst.End-worst.Committed, stuck),
+			// The name of the group is a client's choice, so it stays out of a command that may be pasted into a shell.
+			do: fmt.Sprintf("`barnabas group describe GROUP` names the member; `barnabas consume %s -p %d --offset %d --max 1` shows the record that it may fail on",
+				worst.Topic, worst.Partition, worst.Committed)}}
+	}
+	return r.found
+}

@@ -1,0 +1,137 @@
+package incident
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+const (
+	// interval is the time between two checks.
+	interval = 2 * time.Second
+	// An incident is logged again after repeatAfter, or as soon as repeatLines other lines have followed it.
+	repeatAfter = 10 * time.Minute
+	repeatLines = 12
+)
+
+// Sources tell a [Watch] the state of the broker. All are required.
+type Sources struct {
+	NodeID       int32
+	Store        metadata.Store
+	Dirs         func() []log.DirStatus
+	Certificates func() []Certificate
+	Connections  func() server.Pressure
+	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
+	Positions func() []Position
+	// Lines returns how many lines the process has logged.
+	Lines  func() int64
+	Logger *slog.Logger
+}
+
+// finding is something that is wrong at the time of one check.
+type finding struct {
+	key   string // the same for all findings of one incident
+	cause string
+	do    string // the next step, with a command
+	over  string // the line for its end
+	// patience is how long it has to last before it is logged, and linger how long it has to be absent before it is over.
+	patience, linger time.Duration
+	// daily is true if there is no harm yet, so that one line a day is enough.
+	daily bool
+}
+
+// ongoing is an incident that has begun.
+type ongoing struct {
+	finding
+	since, seen time.Time
+	logged      time.Time // zero while it is within its patience
+	line        int64     // Watch.otherLines when it was logged
+}
+
+// Watch logs incidents. One goroutine at a time may use it.
+type Watch struct {
+	Sources
+	ongoing map[string]*ongoing
+	own     int64 // lines that the watch has logged
+
+	cluster clusterState
+	clock   clockState
+	flood   floodState
+	readers readerState
+}
+
+// New returns a watch that has seen nothing yet.
+func New(s Sources) *Watch {
+	return &Watch{Sources: s, ongoing: map[string]*ongoing{}, cluster: clusterState{controller: -1}}
+}
+
+// Run checks every two seconds until ctx ends.
+func (w *Watch) Run(ctx context.Context) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			w.Check(time.Now)
+		}
+	}
+}
+
+// Check looks at the broker once and logs what is due. now is the clock of this machine.
+func (w *Watch) Check(now func() time.Time) {
+	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()))
+	at := now()
+	for _, f := range found {
+		o := w.ongoing[f.key]
+		if o == nil {
+			o = &ongoing{since: at}
+			w.ongoing[f.key] = o
+		}
+		o.finding, o.seen = f, at
+	}
+	// Ends come first, so that the last lines are about what is still wrong.
+	keys := slices.Sorted(maps.Keys(w.ongoing))
+	for _, key := range keys {
+		if o := w.ongoing[key]; !o.seen.Equal(at) && at.Sub(o.seen) >= o.linger {
+			delete(w.ongoing, key)
+			if !o.logged.IsZero() {
+				w.log(slog.LevelInfo, o.over, "after", o.seen.Sub(o.since).Round(time.Second).String())
+			}
+		}
+	}
+	for _, key := range keys {
+		if o := w.ongoing[key]; o != nil && o.seen.Equal(at) && w.isDue(o, at) {
+			w.log(slog.LevelWarn, o.cause, "since", o.since.UTC().Format(time.RFC3339), "do", o.do)
+			o.logged, o.line = at, w.otherLines()
+		}
+	}
+}
+
+func (w *Watch) isDue(o *ongoing, now time.Time) bool {
+	switch {
+	case o.logged.IsZero():
+		return now.Sub(o.since) >= o.patience
+	case o.daily:
+		return now.Sub(o.logged) >= 24*time.Hour
+	}
+	return now.Sub(o.logged) >= repeatAfter || w.otherLines()-o.line >= repeatLines
+}
+
+// otherLines counts the lines that other parts have logged. If the watch counted its own, many incidents would make
+// each other repeat for ever.
+func (w *Watch) otherLines() int64 { return w.Lines() - w.own }
+
+func (w *Watch) log(level slog.Level, message string, args ...any) {
+	if w.Logger.Enabled(context.Background(), level) {
+		w.own++
+		w.Logger.Log(context.Background(), level, message, args...)
+	}
+}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// besideBroker starts what a server runs and a broker of a test does not: the log of incidents, and barnabas.balance=auto.
+// stop returns when both have ended.
+func besideBroker(ctx context.Context, s *server.Server, o server.Options) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	if b := s.Broker(); b != nil {
+		running.Go(func() { b.Incidents().Run(ctx) })
+		balancer := &cli.Balancer{Config: b.Config, Logger: o.Loggers.Logger("balance", o.Logger.Handler()), InCharge: func() bool {
+			return !slices.ContainsFunc(s.Store().Image().Brokers(), func(other *metadata.Broker) bool { return !other.Fenced && other.ID < s.NodeID() })
+		}}
+		for _, l := range b.Listeners() {
+			if l.InterBroker {
+				balancer.Address = l.Advertised
+			}
+		}
+		running.Go(func() { balancer.Run(ctx) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

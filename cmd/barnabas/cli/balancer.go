@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/clientconf"
+)
+
+const (
+	// A Balancer looks at the cluster every busyInterval while it has moves to make, and else every idleInterval.
+	busyInterval = 5 * time.Second
+	idleInterval = time.Minute
+)
+
+// Balancer carries out barnabas.balance=auto. It runs in each broker and works in one. It uses the requests and the
+// plans of `barnabas cluster balance` and `drain`, and logs in as the broker does. Its memory is only a cache: another
+// broker that takes over plans again, and counts anew for how long a broker has been gone.
+type Balancer struct {
+	// Config returns the broker's configuration as it is now.
+	Config func() *config.Config
+	// Address is the host and port at which other brokers reach this one.
+	Address string
+	// InCharge reports whether this broker is the one that balances. Two at a time do no harm.
+	InCharge func() bool
+	Logger   *slog.Logger
+
+	plan    autoPlan
+	refusal string // the last error that was logged
+}
+
+// Run balances until ctx ends.
+func (b *Balancer) Run(ctx context.Context) {
+	for pause := busyInterval; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		if pause = idleInterval; b.Step(ctx, time.Now()) {
+			pause = busyInterval
+		}
+	}
+}
+
+// Step looks at the cluster once and begins the next moves. It reports whether there is more to do. Errors are logged.
+func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
+	c := b.Config()
+	if c.Broker().Replication.Balance != "auto" || !b.InCharge() {
+		b.plan = autoPlan{}
+		return false
+	}
+	e := &env{ctx: ctx, bootstrap: b.Address, stdout: io.Discard, stderr: io.Discard, timeout: 30 * time.Second}
+	var err error
+	if e.conf, err = clientconf.AsNode(c); err == nil {
+		err = e.asking(func(ctx context.Context, a *admin) error {
+			busy, err = b.step(ctx, a, now, c.Broker().Replication.ReplaceAfter)
+			return err
+		})
+	}
+	refusal := ""
+	if err != nil && ctx.Err() == nil {
+		if refusal = e.explain(err).Error(); refusal != b.refusal {
+			b.Logger.Warn("Cannot balance the cluster; it is tried again every minute", "err", refusal, "do", "`barnabas cluster balance` shows what would be moved")
+		}
+	}
+	b.refusal = refusal
+	return busy && err == nil
+}
+
+func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAfter time.Duration) (busy bool, err error) {
+	s, err := a.state(ctx)
+	if err != nil {
+		return false, err
+	}
+	if !s.DrainedKnown {
+		return false, errors.New("it is not known which brokers are drained: the broker's user needs DescribeConfigs on the cluster")
+	}
+	gone := b.plan.noteAway(s, now, replaceAfter)
+	if slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return s.isCopying(&p) }) {
+		return true, nil
+	}
+	if len(gone) == 0 && !b.plan.wantsBalance(s, now) {
+		return false, nil
+	}
+	sizes, room, err := a.replicaSizes(ctx)
+	if err != nil {
+		return false, err
+	}
+	s.setSizes(sizes)
+	moves, why := s.replacements(gone), "Copying replicas of brokers that are gone to the others"
+	if len(gone) == 0 {
+		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
+	}
+	next := s.nextMoves(moves, room)
+	if len(next) == 0 {
+		if b.plan.moves = nil; len(moves) > 0 {
+			return false, errors.New("the brokers that are to get replicas have too little room")
+		}
+		return false, nil
+	}
+	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", numbers(gone))
+	return true, a.reassign(ctx, next)
+}

@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// planInterval is the time between two plans for the same brokers. Sizes change all the time, and each plan costs copies.
+	planInterval = time.Hour
+	// In one step a broker gets stepPartitions partitions at most, and no further one once it has stepBytes.
+	stepPartitions = 20
+	stepBytes      = 1 << 30
+)
+
+// autoPlan decides what a [Balancer] moves. It does no I/O.
+type autoPlan struct {
+	awaySince map[int32]time.Time // of brokers that have replicas and do not serve
+
+	// The moves of the last plan that may still be due. A plan is carried out to its end: it exchanges partitions in
+	// pairs, and a new plan after half of a pair could move that half back.
+	moves   []replicaMove
+	made    time.Time
+	brokers []int32 // those that could get replicas then
+}
+
+// noteAway notes which brokers are away, and returns those that have been for replaceAfter.
+func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Duration) (gone []int32) {
+	away := map[int32]time.Time{}
+	for _, b := range s.Brokers {
+		if b.Live || !slices.ContainsFunc(s.Partitions, func(t clusterPartition) bool { return slices.Contains(t.Replicas, b.ID) }) {
+			continue
+		}
+		since, known := p.awaySince[b.ID]
+		if !known {
+			since = now
+		}
+		if away[b.ID] = since; now.Sub(since) >= replaceAfter {
+			gone = append(gone, b.ID)
+		}
+	}
+	p.awaySince = away
+	return gone
+}
+
+// isCopying reports whether a partition is being reassigned, and can get on. A reassignment that waits for a broker
+// must not keep that broker from being replaced.
+func (s *clusterState) isCopying(p *clusterPartition) bool {
+	return p.Moving && s.isLive(p.Leader) && !slices.ContainsFunc(p.Replicas, func(id int32) bool { return !s.isLive(id) })
+}
+
+// receivers returns the brokers that may get replicas.
+func (s *clusterState) receivers() (ids []int32) {
+	for _, b := range s.Brokers {
+		if b.Live && !slices.Contains(s.Drained, b.ID) {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
+// wantsBalance reports whether it is time to balance. A cluster in which a replica is missing needs its disks and
+// its network for that one.
+func (p *autoPlan) wantsBalance(s *clusterState, now time.Time) bool {
+	if len(p.awaySince) > 0 || slices.ContainsFunc(s.Partitions, func(t clusterPartition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
+		return false
+	}
+	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, s.receivers())
+}
+
+// balance returns the moves that are still due. It makes a new plan if there is none for these brokers.
+func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
+	if receivers := s.receivers(); len(p.moves) == 0 || !slices.Equal(p.brokers, receivers) {
+		plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
+		plan.balanceReplicas()
+		plan.balanceLeaders()
+		p.moves, p.made, p.brokers = plan.moves(), now, receivers
+	}
+	// A partition with other replicas than before has been moved, by this plan or by an operator.
+	p.moves = slices.DeleteFunc(p.moves, func(m replicaMove) bool {
+		t, known := s.find(m.Topic, m.Partition)
+		return !known || !slices.Equal(t.Replicas, m.From)
+	})
+	return p.moves
+}
+
+// replacements returns the moves that give other brokers the replicas of those that are gone. A partition without a
+// leader stays as it is, because only a broker that is gone has its records.
+func (s *clusterState) replacements(gone []int32) []replicaMove {
+	plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
+	for _, id := range gone {
+		plan.drain(id) // a replica for which no broker is left stays
+	}
+	return slices.DeleteFunc(plan.moves(), func(m replicaMove) bool {
+		t, _ := s.find(m.Topic, m.Partition)
+		return !s.isLive(t.Leader)
+	})
+}
+
+// nextMoves chooses the moves of one step. No broker gets more than half of what it has free, nor anything if it has
+// not told how much that is.
+func (s *clusterState) nextMoves(moves []replicaMove, room map[int32]int64) (next []replicaMove) {
+	partitions, bytes := map[int32]int{}, map[int32]int64{}
+	for _, m := range moves {
+		t, _ := s.find(m.Topic, m.Partition)
+		if slices.ContainsFunc(m.added(), func(id int32) bool {
+			free, known := room[id]
+			return !known || partitions[id] >= stepPartitions || bytes[id] >= stepBytes || bytes[id]+t.Size > free/2
+		}) {
+			continue
+		}
+		for _, id := range m.added() {
+			partitions[id]++
+			bytes[id] += t.Size
+		}
+		next = append(next, m)
+	}
+	return next
+}

@@ -1,0 +1,83 @@
+package cli_test
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
+)
+
+func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 3)
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "-p", "6", "-r", "2")
+	o.run(0, "topic", "create", "single", "-p", "3", "-r", "1")
+	for range 10 {
+		o.run(0, "produce", "orders", "a", "b", "c")
+	}
+	o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m")
+	balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	now := time.Now()
+	replicasOn := func(topic string, id int32) (n int) {
+		for _, p := range brokers[0].Store().Image().Topic(topic).Partitions {
+			if slices.Contains(p.Replicas, id) {
+				n++
+			}
+		}
+		return n
+	}
+	// settle steps until the balancer rests and the broker has so many replicas of both topics.
+	settle := func(id int32, orders, single int) {
+		t.Helper()
+		for deadline := time.Now().Add(2 * time.Minute); balancer.Step(t.Context(), now) || replicasOn("orders", id) != orders || replicasOn("single", id) != single; time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("broker %d has %d and %d replicas, not %d and %d", id, replicasOn("orders", id), replicasOn("single", id), orders, single)
+			}
+		}
+	}
+	change := func(args ...string) {
+		o.run(0, args...)
+		brokertest.AwaitMetadata(t, brokers...)
+	}
+
+	change("config", "set", "cluster", "barnabas.balance=auto")
+	settle(3, 0, 0) // it is drained
+	change("config", "set", "cluster", "barnabas.balance=off")
+	change("config", "delete", "cluster", "barnabas.drained.brokers")
+	settle(3, 0, 0)
+	change("config", "set", "cluster", "barnabas.balance=auto")
+	settle(3, 4, 1)
+
+	brokers[2].Stop()
+	settle(3, 4, 1)
+	now = now.Add(59 * time.Minute)
+	settle(3, 4, 1)
+	now = now.Add(2 * time.Minute)
+	settle(3, 0, 1) // it has the only replica of one partition, which stays its own
+	if n := strings.Count(newOperator(t, brokers[:2]).run(0, "consume", "orders", "--from-beginning", "--exit"), "\n"); n != 30 {
+		t.Errorf("%d records after the broker was replaced", n)
+	}
+
+	brokers[2].Restart()
+	settle(3, 4, 1)
+}
+
+func TestRateLimitsReassignments(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 2, "replica.fetch.max.bytes=1000")
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "-r", "1", "-p", "1")
+	o.run(0, "cluster", "reassign", "orders", "--brokers", "1", "--execute", "--wait", "1m")
+	for range 10 {
+		o.run(0, "produce", "orders", strings.Repeat("x", 2000))
+	}
+	o.expect("--rate goes with --execute", o.run(2, "cluster", "balance", "--rate", "1MB"))
+	o.expect("each broker copies 1 B a second at most", o.run(0, "cluster", "reassign", "orders", "--brokers", "1", "--execute", "--rate", "1"))
+	brokertest.AwaitMetadata(t, brokers...)
+	o.expect("still being copied", o.run(4, "cluster", "reassign", "orders", "--brokers", "2", "--execute", "--wait", "1s"))
+	o.expect("done", o.run(0, "cluster", "reassign", "orders", "--brokers", "2", "--execute", "--wait", "2m", "--rate", "0"))
+}

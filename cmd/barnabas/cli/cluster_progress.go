@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// reassignmentRateKey limits how fast each broker copies the replicas that reassignments give it.
+const reassignmentRateKey = "barnabas.reassignment.bytes.per.second"
+
+// limitRate sets the cluster's limit for reassignments. It holds until it is changed, so an interrupted command leaves
+// nothing to clean up.
+func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
+	value := number(bytesPerSecond)
+	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, reassignmentRateKey, &value}}, false)
+	if err == nil && bytesPerSecond > 0 {
+		fmt.Fprintf(a.env.stderr, "each broker copies %s a second at most, in this and in later reassignments; --rate 0 ends that\n", size(bytesPerSecond))
+	}
+	return err
+}
+
+// progressInterval is the time between two lines about the progress of copies.
+const progressInterval = 10 * time.Second
+
+// progress estimates when copies end, from how fast the bytes that are left have become fewer.
+type progress struct {
+	began, last time.Time
+	firstLeft   int64 // bytes, at began
+}
+
+// isDue reports whether it is time to call line.
+func (p *progress) isDue(now time.Time) bool { return now.Sub(p.last) >= progressInterval }
+
+// line describes the progress. The first call only notes the beginning, and returns "".
+func (p *progress) line(now time.Time, partitions int, left int64) string {
+	if p.last = now; p.began.IsZero() {
+		p.began, p.firstLeft = now, left
+		return ""
+	}
+	text := fmt.Sprintf("%s and %s left", count(partitions, "partition"), size(left))
+	rate := float64(p.firstLeft-left) / now.Sub(p.began).Seconds()
+	if rate < 1 {
+		return text + "; the copies do not gain on the producers"
+	}
+	seconds := min(float64(left)/rate, (365 * 24 * time.Hour).Seconds())
+	return fmt.Sprintf("%s, %s a second, about %v to go", text, size(int64(rate)), time.Duration(seconds+1)*time.Second)
+}
+
+// bytesLeft returns how much the new replicas of partitions lack of the largest one, as far as the brokers tell.
+func (a *admin) bytesLeft(ctx context.Context, partitions []*clusterPartition) (left int64, err error) {
+	replicas, _, err := a.sizesByBroker(ctx)
+	for _, p := range partitions {
+		sizes := replicas[partitionName{p.Topic, p.Partition}]
+		for _, id := range without(p.Replicas, p.ISR) {
+			left += largest(sizes) - sizes[id]
+		}
+	}
+	return left, err
+}
+
+func largest(sizes map[int32]int64) (most int64) {
+	for _, n := range sizes {
+		most = max(most, n)
+	}
+	return most
+}
