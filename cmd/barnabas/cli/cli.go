@@ -86,7 +86,7 @@ func Usage() string {
 // root is the tree of commands.
 func root() *command {
 	return &command{name: "barnabas", sub: []*command{
-		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), schemaCommand(), clusterCommand(), topCommand(),
+		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
 		aclCommand(), userCommand(), tokenCommand(), certCommand(), completionCommand(),
 	}}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,58 +201,65 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 			return row, err
 		}
 	}
-	batch, err := c.batchBytes(ctx, t.Topic)
-	if err != nil {
-		return row, err
-	}
 	var followers positions
 	if c.groups {
 		if followers, err = c.committed(ctx, t.Topic); err != nil {
 			return row, err
 		}
 	}
-	producer, err := c.to.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batch), kgo.RecordRetries(1<<30), kgo.RecordDeliveryTimeout(max(c.to.timeout, patienceOfCopy)))
+	err = c.write(ctx, t.Topic, followers, func(send func(*kgo.Record) error) (err error) {
+		o := consumeOptions{topics: []string{t.Topic}, since: c.since, tail: c.max, max: -1, exit: true, readCommitted: true, fromBeginning: c.since == "" && c.max < 0}
+		row.Records, err = c.from.consume(o, func(b []byte, r *kgo.Record) ([]byte, error) {
+			if err := c.masks.apply(r); err != nil {
+				return b, &failure{what: "cannot copy " + r.Topic, why: err.Error()}
+			}
+			return b, send(r)
+		})
+		return cmp.Or(err, c.from.ctx.Err()) // an interrupted reader ends without an error
+	})
+	if err == nil && c.groups {
+		row.Groups, err = c.commit(t.Topic, followers)
+	}
+	return row, err
+}
+
+// write writes the records that read sends to a topic of the target, and notes in followers which offsets they get there.
+// ctx bounds the requests before the first record.
+func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) error {
+	batch, err := c.batchBytes(ctx, topic)
 	if err != nil {
-		return row, err
+		return err
+	}
+	producer, err := c.to.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batch), kgo.MaxBufferedBytes(max(64<<20, int(batch))),
+		kgo.RecordRetries(1<<30), kgo.RecordDeliveryTimeout(max(c.to.timeout, patienceOfCopy)))
+	if err != nil {
+		return err
 	}
 	defer producer.Close()
 	var mu sync.Mutex
-	var refused error
-	write := func(b []byte, r *kgo.Record) ([]byte, error) {
-		if err := c.masks.apply(r); err != nil {
-			return b, &failure{what: "cannot copy " + r.Topic, why: err.Error()}
-		}
+	var refused error // the first
+	refusal := func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		return failed(refused, "cannot write to %s in the target", topic)
+	}
+	err = read(func(r *kgo.Record) error {
 		groups := followers.upTo(r.Partition, r.Offset)
-		producer.Produce(c.to.ctx, &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, func(written *kgo.Record, err error) {
+		producer.Produce(c.to.ctx, &kgo.Record{Topic: topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, func(written *kgo.Record, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				refused = errors.Join(refused, err)
+				refused = cmp.Or(refused, err)
 				return
 			}
 			for _, g := range groups {
 				g.to = written.Offset
 			}
 		})
-		mu.Lock()
-		defer mu.Unlock()
-		return b, failed(refused, "cannot write to %s in the target", r.Topic)
-	}
-	o := consumeOptions{topics: []string{t.Topic}, since: c.since, tail: c.max, max: -1, exit: true, readCommitted: true, fromBeginning: c.since == "" && c.max < 0}
-	row.Records, err = c.from.consume(o, write)
-	if flushed := producer.Flush(c.to.ctx); err == nil {
-		err = flushed
-	}
-	mu.Lock()
-	err = errors.Join(err, failed(refused, "cannot write to %s in the target", t.Topic))
-	mu.Unlock()
-	if err == nil {
-		err = c.from.ctx.Err() // an interrupted reader ends without an error
-	}
-	if err == nil && c.groups {
-		row.Groups, err = c.commit(t.Topic, followers)
-	}
-	return row, err
+		return refusal()
+	})
+	flushed := producer.Flush(c.to.ctx)
+	return cmp.Or(err, flushed, refusal())
 }
 
 // create creates a topic like t in the target.

@@ -1,0 +1,87 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/broker/brokertest"
+)
+
+func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
+	options := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
+	broker := brokertest.Start(t, options...)
+	from, to := newOperator(t, []*brokertest.Broker{broker}), newOperator(t, []*brokertest.Broker{brokertest.Start(t, options...)})
+	from.run(0, "topic", "create", "orders", "-p", "2", "-c", "retention.ms=30d")
+	from.run(0, "topic", "create", "clicks", "-p", "3")
+	from.run(0, "produce", "clicks", "not saved")
+	from.run(0, "acl", "create", "--allow-principal", "User:billing", "--producer", "--topic", "orders")
+	from.run(0, "acl", "create", "--deny-principal", "User:guest", "--operation", "All", "--topic", "ord", "--resource-pattern-type", "prefixed")
+	from.run(0, "config", "set", "cluster", "log.retention.ms=3d")
+	from.run(0, "user", "create", "billing", "--generate")
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	transaction := func(end kgo.TransactionEndTry, records ...*kgo.Record) {
+		must(client.BeginTransaction())
+		must(client.ProduceSync(t.Context(), records...).FirstErr())
+		must(client.EndTransaction(t.Context(), end))
+	}
+	transaction(kgo.TryAbort, kgo.StringRecord("aborted"))
+	transaction(kgo.TryCommit, kgo.StringRecord("first"), &kgo.Record{Key: []byte{0xff, 0}, Value: []byte{}, Headers: []kgo.RecordHeader{{Key: "none"}, {Key: "b", Value: []byte{0xfe}}}},
+		&kgo.Record{Key: []byte("deleted")})
+	admin := kadm.NewClient(client)
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("orders", 0, 3, -1) // behind "first"
+	must(admin.CommitAllOffsets(t.Context(), "billing", offsets))
+	_, err = admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("billing")}, {Type: "client-id"}},
+		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}})
+	must(err)
+	from.run(0, "consume", "orders", "--from-beginning", "--read-committed", "--max", "3") // waits for the marker
+
+	dir, again := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "again")
+	from.expect("no topic bills", from.run(1, "backup", dir, "bills"))
+	saved := from.run(0, "backup", dir, "ord*")
+	from.expect("orders           2        3       1", saved)
+	from.expect("2 topics, 1 of them with records; 4 ACLs, 1 quota, 1 setting for all brokers\nthe backup has no passwords of these users: billing", saved)
+	from.expect("it is not empty", from.run(1, "backup", dir))
+	from.expect("records have been written to it", from.run(1, "restore", dir, "--execute"))
+
+	to.expect("nothing was changed", to.run(0, "restore", dir))
+	to.expect("0 topics", to.run(0, "backup", filepath.Join(t.TempDir(), "empty")))
+	to.run(0, "restore", dir, "--execute")
+	to.expect("2 topics, 1 of them with records; 4 ACLs, 1 quota, 1 setting", to.run(0, "backup", again, "orders"))
+	withoutOffsets := regexp.MustCompile(`"offset":\d+`)
+	for _, command := range [][]string{{"acl", "list"}, {"config", "describe", "topic", "orders"}, {"config", "describe", "cluster"}, {"topic", "list"},
+		{"consume", "orders", "--from-beginning", "--exit", "--read-committed", "-o", "json"}} {
+		if want, got := withoutOffsets.ReplaceAllString(from.run(0, command...), ""), withoutOffsets.ReplaceAllString(to.run(0, command...), ""); got != want {
+			t.Errorf("%v after the restore:\n%s\nbefore:\n%s", command, got, want)
+		}
+	}
+	to.expect("orders          0          1    3    2", to.run(0, "group", "offsets", "billing"))
+
+	// A topic that was deleted by mistake comes back alone, and only from a file that is whole.
+	from.run(0, "topic", "delete", "orders")
+	file := filepath.Join(dir, "1-orders.json.gz")
+	content, err := os.ReadFile(file)
+	must(err)
+	must(os.WriteFile(file, content[:len(content)-1], 0o600))
+	from.expect("the backup of orders is damaged", from.run(1, "restore", dir, "orders", "--execute"))
+	must(os.WriteFile(file, content, 0o600))
+	from.run(0, "restore", dir, "orders", "--execute")
+	from.expect("first", from.run(0, "consume", "orders", "--from-beginning", "--exit"))
+	must(os.Remove(filepath.Join(dir, "backup.json")))
+	from.expect("has no complete backup", from.run(1, "restore", dir))
+}
