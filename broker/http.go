@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"time"
@@ -24,8 +25,9 @@ const closeHTTPTimeout = 5 * time.Second
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
 	servers []*httpapi.Server
-	schemas *registry.Store // also without a listener, for topics that check schemas; it reads nothing until it is asked
-	records *rest.Handler   // nil without barnabas.http.listeners
+	schemas *registry.Store   // also without a listener, for topics that check schemas; it reads nothing until it is asked
+	records *rest.Handler     // nil without barnabas.http.listeners
+	routes  *registry.Handler // nil until a listener needs it
 }
 
 // httpFiles returns how many file descriptors the HTTP listeners need.
@@ -44,7 +46,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
 	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
-		if err := b.listenConsole(ctx, *l, passwords, schemas); err != nil {
+		if err := b.listenConsole(ctx, *l, passwords); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
 		}
 	}
@@ -59,7 +61,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	if len(configured) == 0 {
 		return nil
 	}
-	schemas := registry.NewHandler(b.http.schemas, b.Logger)
+	schemas := b.http.registry(b.Logger)
 	b.http.records = rest.NewHandler(rest.Options{Dial: represented{b.handlers, b.peers}.dial, Address: b.hostOf, Registry: schemas.Client, Logger: b.Logger})
 	apis := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if rest.Serves(r.URL.Path) {
@@ -136,6 +138,14 @@ func loginsOf[T any](listeners []*listener, of func(*security.Listener) *T) (fou
 		}
 	}
 	return found
+}
+
+// registry returns the API of the schema registry. It is called only while the listeners are opened.
+func (l *httpListeners) registry(logger *slog.Logger) *registry.Handler {
+	if l.routes == nil {
+		l.routes = registry.NewHandler(l.schemas, logger)
+	}
+	return l.routes
 }
 
 func (l *httpListeners) serve() {

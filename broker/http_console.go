@@ -10,15 +10,14 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/console"
 	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
-	"github.com/barnabas-broker/barnabas/broker/registry"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // listenConsole opens the listener of the console.
-func (b *Broker) listenConsole(ctx context.Context, l config.Listener, passwords *security.Passwords, schemas *registry.Handler) error {
+func (b *Broker) listenConsole(ctx context.Context, l config.Listener, passwords *security.Passwords) error {
 	pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
-		Connect: represented{b.handlers, b.peers}.connect, Registry: schemas.Client})
+		Connect: represented{b.handlers, b.peers}.connect, Registry: b.http.registry(b.Logger).Client})
 	provider, err := b.provider()
 	if err != nil {
 		return err
