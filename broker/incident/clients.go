@@ -78,11 +78,11 @@ func (w *Watch) checkReaders(now time.Time) []finding {
 	r.looked, r.behind, r.found = now, behind, nil
 	if stuck > 0 {
 		r.found = []finding{{key: "stuck", over: "No consumer is stuck any more",
-			cause: fmt.Sprintf("A consumer is stuck: group %q has members and stays at offset %d of %s-%d, with %d records left; partitions with a stuck consumer: %d",
+			cause: fmt.Sprintf("A consumer is stuck: group %.200q has members and stays at offset %d of %s-%d, with %d records left; partitions with a stuck consumer: %d",
 				worst.Group, worst.Committed, worst.Topic, worst.Partition, worst.End-worst.Committed, stuck),
 			// The name of the group is a client's choice, so it stays out of a command that may be pasted into a shell.
-			do: fmt.Sprintf("`barnabas group describe GROUP` names the member; `barnabas consume %s -p %d --offset %d --max 1` shows the record that it may fail on",
-				worst.Topic, worst.Partition, worst.Committed)}}
+			do: fmt.Sprintf("`barnabas group describe GROUP` names the member; `%s` shows the record that it may fail on",
+				commandFor("consume", worst.Topic, fmt.Sprintf("-p %d --offset %d --max 1", worst.Partition, worst.Committed)))}}
 	}
 	return r.found
 }

@@ -77,7 +77,7 @@ func findInImage(image *metadata.Image) (found []finding) {
 		found = append(found, finding{key: "leaderless", over: "All partitions have a leader again",
 			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its replicas in sync, on brokers %v", leaderless, topic, partition, waitsFor),
 			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
-				"Only if these replicas are lost for good: `barnabas cluster elect --unclean %s`", topic)})
+				"Only if these replicas are lost for good: `%s`", commandFor("cluster elect --unclean", topic))})
 	}
 	return found
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/server"
@@ -44,6 +45,16 @@ type finding struct {
 	patience, linger time.Duration
 	// daily is true if there is no harm yet, so that one line a day is enough.
 	daily bool
+}
+
+// commandFor returns a command line about a topic. Clients choose names, and one that begins with a hyphen must not become
+// an option.
+func commandFor(command, topic string, options ...string) string {
+	arguments := slices.Concat([]string{topic}, options)
+	if strings.HasPrefix(topic, "-") {
+		arguments = slices.Concat(options, []string{"--", topic})
+	}
+	return "barnabas " + command + " " + strings.Join(arguments, " ")
 }
 
 // ongoing is an incident that has begun.
