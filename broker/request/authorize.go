@@ -3,6 +3,7 @@ package request
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -125,12 +126,21 @@ func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, a
 	}
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)
-		e.Operation, e.Resource, e.Rule, e.Grant, e.DryRun = a.Operation.Name(), a.Resource.String(), d.Rule(), a.GrantCommand(d), d.DryRun
+		e.Operation, e.Resource, e.Rule, e.Grant, e.DryRun = a.Operation.Name(), a.Resource.String(), d.Rule(), grantCommand(&a, d), d.DryRun
 		c.Audit.Note(e)
 	}
 	if skipped, ok := c.Refusals.Say(a.Principal.String()+" "+auth.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
-		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", a.GrantCommand(d), "dryRun", d.DryRun, "repeated", skipped)
+		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", grantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
 	}
+}
+
+// grantCommand returns the command that would allow a client's request, or "" if no ACL allows only that. The client
+// chooses the names, and in an ACL * stands for every name.
+func grantCommand(a *acl.Action, d acl.Decision) string {
+	if d.Reason != acl.MatchingACL && (strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard) {
+		return ""
+	}
+	return a.GrantCommand(d)
 }
 
 func action(r *server.Request, op acl.Operation, resource acl.Resource) acl.Action {
