@@ -111,7 +111,7 @@ func (l *Log) syncSegment(s *segment, indexes bool) error {
 		return err
 	}
 	defer o.file.release()
-	if err := syncFile(o.file.f); err != nil || !indexes {
+	if err := s.sync(o.file.f); err != nil || !indexes {
 		return err
 	}
 	l.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 )
 
@@ -29,6 +30,9 @@ type segment struct {
 	open     atomic.Pointer[openSegment]
 	txnIndex atomic.Pointer[TransactionIndex] // nil if the segment has no aborted transactions
 
+	syncMu     sync.Mutex  // held while the file is synced; no other lock is taken under it
+	syncFailed atomic.Bool // the file may lack batches, whatever later syncs say
+
 	// The fields below are guarded by the log's lock, except for maxTimestamp of inactive segments, which does not
 	// change once it is known.
 
@@ -45,6 +49,23 @@ func newSegment(baseOffset, nowMs int64) *segment {
 	s := &segment{baseOffset: baseOffset, created: nowMs, maxTimestampOffset: baseOffset, firstTimestamp: timestampUnknown}
 	s.maxTimestamp.Store(timestampUnknown)
 	return s
+}
+
+var errEarlierSync = errors.New("an earlier sync of the segment has failed")
+
+// sync syncs f, the segment's file of batches. Linux reports a write error to one sync only, and others succeed although
+// the batches are not on the disk. So syncs of a segment run one at a time, and all fail after one has failed.
+func (s *segment) sync(f File) error {
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
+	if s.syncFailed.Load() {
+		return &syncError{errEarlierSync}
+	}
+	err := syncFile(f)
+	if err != nil {
+		s.syncFailed.Store(true)
+	}
+	return err
 }
 
 // fits reports whether an offset can be stored as a 32-bit distance from the base offset.

@@ -259,6 +259,9 @@ func (l *Log) cutSegmentLocked(s *segment, offset, pos int64) error {
 	}
 	// What was cut off must not come back behind what is appended now.
 	if err := syncFile(o.file.f); err != nil {
+		// This sync does not wait for others, because mu is held. It may have taken their error, so they must not count.
+		s.syncFailed.Store(true)
+		l.truncations.Add(1)
 		return err
 	}
 	s.bytesSinceIndex = 0
