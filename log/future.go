@@ -123,6 +123,20 @@ func (l *Log) forgetReplicated(highWatermark int64) {
 	}
 }
 
+// IsLessDurableThan reports whether a future log has unsynced records that may have been acknowledged as durable in the
+// current one. That includes all records that the start has found: how far an earlier process had synced is not known.
+func (l *Log) IsLessDurableThan(current *Log) bool {
+	return l.DurableOffset() < min(max(current.DurableOffset(), current.loadedEnd), l.LogEndOffset())
+}
+
+// Truncations returns a number that changes with each truncation. It waits for a truncation that is under way. If it
+// is the same before [Log.TruncateDiverging] and after a read of this log, what was read continues the future log.
+func (l *Log) Truncations() uint32 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.truncations.Load()
+}
+
 // SwapFuture makes the future log the current one and deletes the old one. The caller has let the future log catch up,
 // and prevents appends until SwapFuture returns. SwapFuture calls taken with the new log when that is the current one
 // and before the old one is closed: readers must always find one of them open. If it returns a log together with an
@@ -155,7 +169,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 		return nil, fmt.Errorf("swap the logs of %v: the future one has other records from offset %d on", tp, offset)
 	}
 	// Records that were acknowledged as durable must be durable after the swap too.
-	if future.DurableOffset() < min(current.DurableOffset(), future.LogEndOffset()) {
+	if future.IsLessDurableThan(current) {
 		if err := future.syncBatches(); err != nil {
 			return nil, future.fail("sync", err)
 		}

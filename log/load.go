@@ -522,6 +522,7 @@ func (r *logLoad) finish(end int64) error {
 	l.recoveryPoint.Store(recoveryPoint)
 	l.durableOffset.Store(recoveryPoint)
 	l.syncedOffset.Store(recoveryPoint)
+	l.loadedEnd = end
 	l.firstUnstable.Store(-1)
 	l.lastFlushMs.Store(l.manager.nowMs())
 	r.epochs.TruncateFromEnd(end)

@@ -118,7 +118,8 @@ type Log struct {
 	closed            atomic.Bool
 	dirty             atomic.Bool // on its directory's list of logs with news for the next progress note
 	topicID           [2]atomic.Uint64
-	topicIDUnreadable bool // at loading; written before the log is shared
+	topicIDUnreadable bool  // at loading; written before the log is shared
+	loadedEnd         int64 // the log end offset at loading; written before the log is shared
 	logStartOffset    atomic.Int64
 	highWatermark     atomic.Int64
 	logEndOffset      atomic.Int64

@@ -201,7 +201,7 @@ func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future 
 // keepDurable flushes the future log if the current log has more on disk. Producers may have got an acknowledgement that
 // says that their records are on disk.
 func keepDurable(current, future *log.Log) error {
-	if future.DurableOffset() >= min(current.DurableOffset(), future.LogEndOffset()) {
+	if !future.IsLessDurableThan(current) {
 		return nil
 	}
 	return future.Flush()
@@ -210,6 +210,7 @@ func keepDurable(current, future *log.Log) error {
 // copyStep copies the next batches from the current log to the future log. It returns them, or an empty slice if the
 // future log has caught up. It first removes from the future log what the current log has lost by truncation or deletion.
 func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
+	truncations := current.Truncations()
 	if err := future.TruncateDiverging(current); err != nil {
 		return buf, err
 	}
@@ -224,11 +225,15 @@ func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
 	if errors.As(err, &outside) && outside.Asked < outside.LogStart {
 		return copyStep(current, future, buf) // the log start offset has moved up since it was read
 	}
-	if err != nil {
-		return buf, err
+	if err == nil {
+		buf, err = data.Region.AppendTo(buf)
+		data.Region.Release()
 	}
-	buf, err = data.Region.AppendTo(buf)
-	data.Region.Release()
+	if current.Truncations() != truncations {
+		// What was read may follow other records than those of the future log. Once it is appended, the last leader
+		// epochs of both logs agree, and TruncateDiverging would find nothing.
+		return copyStep(current, future, buf[:0])
+	}
 	if err != nil || len(buf) == 0 {
 		return buf, err
 	}
