@@ -493,13 +493,18 @@ func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 		contents[f] = b
 		j.files = append(j.files, f)
 	}
-	slices.SortFunc(j.files, func(a, b *journalFile) int { return compareInt64(int64(a.generation), int64(b.generation)) })
+	j.sortFiles()
 	for _, f := range j.files {
 		if f.generation > 0 {
 			j.readRecords(f, contents[f][journalHeaderSize:], records)
 		}
 	}
 	return records, nil
+}
+
+// sortFiles puts the oldest file first.
+func (j *journal) sortFiles() {
+	slices.SortFunc(j.files, func(a, b *journalFile) int { return compareInt64(int64(a.generation), int64(b.generation)) })
 }
 
 // readRecords adds the records of a file to those of earlier ones.
@@ -572,13 +577,17 @@ func (j *journal) close(remove bool) error {
 	defer j.mu.Unlock()
 	j.closed = true
 	var err error
+	j.sortFiles() // a file must outlast the older ones whose records it makes void
 	for _, f := range j.files {
 		if f.file != nil {
 			f.file.Close()
 			f.file = nil
 		}
-		if remove {
-			err = errors.Join(err, removeIfExists(j.fs(), filepath.Join(j.dir.path, f.name)))
+		if remove && err == nil {
+			err = removeIfExists(j.fs(), filepath.Join(j.dir.path, f.name))
+			if err == nil && len(f.voidedBy) > 0 {
+				err = j.fs().SyncDir(j.dir.path)
+			}
 		}
 	}
 	return err

@@ -1,9 +1,13 @@
 package log
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Files of the journal are emptied in any order. The record that makes those of an older file void must outlast them.
@@ -88,5 +92,46 @@ func TestTruncationAfterStartKeepsWhatOnlyTheJournalHas(t *testing.T) {
 			}
 			kill(m)
 		}
+	}
+}
+
+// A shutdown that ends between the removals of two files must not leave records without the one that makes them void.
+func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
+	dir, fsys := t.TempDir(), &errorFS{}
+	options := func(o *ManagerOptions) { o.FS, o.journalFileSize = fsys, 1 }
+	m := testManager(t, dir, options)
+	l, j := testLog(t, m, nil), m.dirs[0].journal
+	other, err := m.Create(protocol.TopicPartition{Topic: "other"}, protocol.UUID{2}, nil, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range []*Log{l, other, other, l} { // the first two sync their own files
+		appendDurably(t, l)
+	}
+	older := j.current
+	older.isEmptying = true // and so it stays
+	appendDurably(t, other)
+	if older != j.files[1] || j.current != j.files[0] {
+		t.Fatal("the first file is not used again")
+	}
+	if cut, err := truncateTo(l, 1); !cut || err != nil {
+		t.Fatal(cut, err)
+	}
+	first := ""
+	fsys.set(func(op, name string) error {
+		if op != "remove" || !isJournal(filepath.Base(name)) {
+			return nil
+		}
+		if first = cmp.Or(first, name); name != first {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if err := m.Close(t.Context()); err == nil {
+		t.Fatal("the shutdown was finished")
+	}
+	fsys.set(nil)
+	if end := testManager(t, dir, options).Get(testPartition).LogEndOffset(); end != 1 {
+		t.Errorf("the log was truncated to 1, and ends at %d", end)
 	}
 }
