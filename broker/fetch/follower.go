@@ -115,7 +115,7 @@ func (f *fetch) createSession(usesIDs bool) {
 	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Refused() {
 		feed = &replication.Feed{Broker: f.replicaID}
 	}
-	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, usesIDs, f.replica, feed)
+	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, usesIDs, feed != nil, feed)
 	if !f.isFed() {
 		return
 	}

@@ -1,0 +1,29 @@
+package fetch
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/server"
+)
+
+// Any client can send a replica id. Only a client with ClusterAction may evict a consumer's session for it.
+func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &Handlers{Context: &request.Context{ByProof: true}, sessions: newSessions(1, 0)}
+		h.Rights[0] = []request.Right{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
+		partitions := []fetchPartition{{key: fetchKey{partition: 0}}, {key: fetchKey{partition: 1}}}
+		consumer := h.sessions.create(partitions, auth.User("alice"), false, false, nil)
+		time.Sleep(sessionEvictionAge)
+		h.sessions.get(consumer.id, consumer.owner) // it is in use
+		f := &fetch{h: h, r: &server.Request{Session: &server.Session{}}, replica: true, partitions: partitions[:1]}
+		f.createSession(false)
+		if kept, _ := h.sessions.get(consumer.id, consumer.owner); kept == nil || f.session != nil {
+			t.Error("a client without ClusterAction has evicted a larger session that is in use")
+		}
+	})
+}
