@@ -15,6 +15,7 @@ type Verification struct {
 	producerID int64
 	epoch      int16
 	void       bool // guarded by log.mu
+	index      int  // in log.verifications, until it ends; guarded by log.mu
 }
 
 // firstSequence is the lowest sequence among the batches of a producer for which a verification has begun, while the
@@ -39,6 +40,7 @@ func (l *Log) BeginVerification(producerID int64, epoch int16, sequence int32) (
 	if err != nil {
 		return nil, false, err
 	}
+	v.index = len(l.verifications)
 	l.verifications = append(l.verifications, v)
 	if !producers.knows(producerID) {
 		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
@@ -50,8 +52,10 @@ func (l *Log) BeginVerification(producerID int64, epoch int16, sequence int32) (
 func (v *Verification) End() {
 	v.log.mu.Lock()
 	defer v.log.mu.Unlock()
-	if i := slices.Index(v.log.verifications, v); i >= 0 {
-		v.log.verifications = slices.Delete(v.log.verifications, i, i+1)
+	all := v.log.verifications
+	if last := len(all) - 1; v.index <= last && all[v.index] == v {
+		all[v.index], all[last].index = all[last], v.index
+		v.log.verifications = slices.Delete(all, last, last+1)
 	}
 }
 

@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -222,5 +223,35 @@ func TestVerificationOfAMovedLogIsRepeated(t *testing.T) {
 		if err := send(l, sequence); err != nil {
 			t.Errorf("in order: %v", err)
 		}
+	}
+}
+
+// One request can name a partition many times, and then ends as many verifications with the log's lock held.
+func TestEndOfVerificationMovesAtMostOneOther(t *testing.T) {
+	l := testLog(t, testManager(t, t.TempDir(), nil), nil)
+	var begun []*Verification
+	for range 100 {
+		v, _, err := l.BeginVerification(1, 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		begun = append(begun, v)
+	}
+	moved := 0
+	for n, v := range begun {
+		before := slices.Clone(l.verifications)
+		v.End()
+		v.End() // has no effect
+		if len(l.verifications) != len(begun)-n-1 || slices.Contains(l.verifications, v) {
+			t.Fatalf("%d verifications are left after %d have ended", len(l.verifications), n+1)
+		}
+		for i, other := range l.verifications {
+			if before[i] != other {
+				moved++
+			}
+		}
+	}
+	if moved > len(begun) {
+		t.Errorf("%d moves for %d verifications", moved, len(begun))
 	}
 }
