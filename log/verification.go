@@ -18,8 +18,8 @@ type Verification struct {
 	index      int  // in log.verifications, until it ends; guarded by log.mu
 }
 
-// firstSequence is the lowest sequence among the batches of a producer for which a verification has begun, while the
-// log does not know the producer yet.
+// firstSequence is the lowest sequence among the batches of a producer for which a verification has begun, or that were
+// refused, while the log does not know the producer yet.
 type firstSequence struct {
 	epoch    int16
 	sequence int32
@@ -59,6 +59,17 @@ func (v *Verification) End() {
 	}
 }
 
+// NoteRefused notes that the broker has refused a producer's batch with an error after which the producer sends it
+// again. If the log does not know the producer, it would accept any sequence. Now it refuses later batches until this
+// one has come.
+func (l *Log) NoteRefused(producerID int64, epoch int16, sequence int32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if producers, err := l.producersLocked(); err != nil || !producers.knows(producerID) {
+		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
+	}
+}
+
 func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
 	if old, ok := l.firstSequences[producerID]; ok && (old.epoch > s.epoch || old.epoch == s.epoch && old.sequence <= s.sequence) {
 		return
@@ -77,8 +88,8 @@ func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
 }
 
 // checkFirstSequenceLocked refuses a batch of a producer that the log does not know yet if an earlier batch of the
-// producer was refused, because its transaction could not be verified, or could not be written. Otherwise the earlier
-// batch could not be appended when it is sent again.
+// producer was refused, because its transaction or its schemas could not be verified, or it could not be written.
+// Otherwise the earlier batch could not be appended when it is sent again.
 func (l *Log) checkFirstSequenceLocked(producers *ProducerStateManager, h *protocol.RecordBatch) error {
 	s, ok := l.firstSequences[h.ProducerID]
 	if ok && !producers.knows(h.ProducerID) && h.ProducerEpoch == s.epoch && h.BaseSequence > s.sequence {
@@ -135,7 +146,7 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
 			"Epoch %d of the marker for producer %d is not above that of its open transaction in %v", h.ProducerEpoch, h.ProducerID, l.partition)
 	}
-	if opts.Verification != nil {
+	if opts.Verification != nil || len(l.firstSequences) > 0 && !h.IsTransactional() {
 		return l.checkFirstSequenceLocked(producers, h)
 	}
 	return nil

@@ -243,6 +243,9 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 	}
 	if checks := p.c.target.checks; checks != (schemaChecks{}) {
 		if err := p.checkSchemaIDs(checks, topic.Name, asked.Records); err != nil {
+			if errors.Is(err, protocol.ErrNotEnoughReplicas) {
+				keepPlace(partition, asked.Records)
+			}
 			p.h.Metrics.CountProduces(partition, 1)
 			return p.appended(partition, nil, err, out)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 const (
@@ -87,6 +88,17 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []by
 		}
 	}
 	return nil
+}
+
+// keepPlace keeps a producer's later batches from being appended before one that the producer will send again.
+func keepPlace(partition *replication.Partition, records []byte) {
+	h, err := protocol.ParseRecordBatch(records)
+	if err != nil || !h.HasProducerID() {
+		return
+	}
+	if l, _, err := partition.Leader(-1); err == nil {
+		l.NoteRefused(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
+	}
 }
 
 func (p *produce) removeKnown(subject string, ids map[int32]bool) error {

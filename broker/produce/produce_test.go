@@ -1,0 +1,93 @@
+package produce
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// idleHandler hands out the server's end of a connection on which nothing is sent.
+type idleHandler struct {
+	server.Handler
+	server.ConnHandler
+	conns chan *server.Conn
+}
+
+func (h idleHandler) Connect(c *server.Conn) server.ConnHandler              { h.conns <- c; return h }
+func (idleHandler) ConnectionDelay(netip.Addr) time.Duration                 { return 0 }
+func (idleHandler) Authenticated(*server.Conn, *server.Authentication) error { return nil }
+func (idleHandler) Flush()                                                   {}
+func (idleHandler) Close()                                                   {}
+
+func idleConn(t *testing.T) *server.Conn {
+	h := idleHandler{conns: make(chan *server.Conn, 1)}
+	s := server.New(server.Options{Handler: h, Settings: server.Settings{MaxConnections: math.MaxInt32, MaxConnectionsPerIP: math.MaxInt32,
+		MaxConnectionCreationRate: math.MaxInt32, ConnectionsMaxIdle: -1}})
+	conn, err := s.Attach(server.Represented{Address: netip.IPv6Loopback()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		conn.Close()
+		s.Close()
+		s.Wait()
+	})
+	return <-h.conns
+}
+
+// A log accepts any sequence of a producer that it does not know. So the second batch of a new producer must not pass
+// the first one, which was refused because the registry could not be read.
+func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close(t.Context())
+	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
+	defer replicas.Close()
+	lead := replication.Command{TopicPartition: protocol.TopicPartition{Topic: "t"}, Action: replication.BecomeLeader, Leader: 1, Replicas: []int32{1}, ISR: []int32{1}, IsNew: true}
+	settings := func(string) replication.TopicSettings {
+		return replication.TopicSettings{Log: log.DefaultConfig(), MinInSyncReplicas: 1}
+	}
+	if err := errors.Join(replicas.Apply([]replication.Command{lead}, settings)...); err != nil {
+		t.Fatal(err)
+	}
+	var registryErr error
+	h := New(&request.Context{Replicas: replicas}, Options{
+		MayBeReplaced:      func() bool { return false },
+		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[int32]bool) error { clear(ids); return registryErr },
+	})
+	image, topic, conn := metadata.EmptyImage(), &metadata.Topic{Name: "t"}, idleConn(t)
+	c := &Connection{h: h, target: target{version: image.Version(), topic: topic, checks: schemaChecks{values: true}, partition: replicas.Get("t", 0)}}
+	for i, step := range []struct {
+		sequence       int32
+		registry, want error
+	}{
+		{0, context.DeadlineExceeded, protocol.ErrNotEnoughReplicas},
+		{1, nil, protocol.ErrOutOfOrderSequenceNumber},
+		{0, nil, nil},
+		{1, nil, nil},
+	} {
+		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: 7, BaseSequence: step.sequence}},
+			protocol.Record{Value: []byte{0, 0, 0, 0, 1}, Timestamp: time.Now().UnixMilli()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		registryErr = step.registry
+		p := &produce{h: h, c: c, r: &server.Request{Conn: conn, Version: 9}}
+		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch}, &protocol.ProduceResponsePartition{}); !errors.Is(err, step.want) {
+			t.Errorf("request %d, with sequence %d: %v, want %v", i, step.sequence, err, step.want)
+		}
+	}
+}
