@@ -32,6 +32,7 @@ type produce struct {
 	waits  []produceWait // partitions whose acknowledgement has to wait
 	// The partitions with transactional batches; used until the last append.
 	verified []verifiedPartition
+	passed   int          // entries of verified before the partition that is being appended to
 	left     atomic.Int32 // acknowledgements to come, plus one while wait registers for them
 	expired  server.Timer
 	mu       sync.Mutex // guards resp and ended while acknowledgements come

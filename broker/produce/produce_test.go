@@ -91,3 +91,29 @@ func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
 		}
 	}
 }
+
+// The partitions of a request are appended in the order in which they were verified. No lookup may read the entries of
+// earlier partitions again: each entry that has been passed is made to match, with an error.
+func TestVerificationsAreReadOnce(t *testing.T) {
+	asked, p := make([]protocol.ProducePartition, 100), &produce{}
+	for i := 0; i < len(asked); i += 2 { // the others have no producer id
+		p.verified = append(p.verified, verifiedPartition{asked: &asked[i], place: i})
+	}
+	p.resp.AddTopic("t", protocol.UUID{})
+	readAgain, count := errors.New("read again"), 0
+	for i := range asked {
+		p.resp.AddPartition(0)
+		for passed := range i / 2 {
+			p.verified[passed].asked, p.verified[passed].err = &asked[i], readAgain
+		}
+		switch _, err := p.verificationOf(&asked[i]); {
+		case err == readAgain:
+			count++
+		case (err == nil) != (i%2 == 0):
+			t.Errorf("partition %d: %v", i, err)
+		}
+	}
+	if count > 0 {
+		t.Errorf("%d of %d lookups began at entries that were passed", count, len(asked))
+	}
+}

@@ -16,6 +16,7 @@ const firstOfTransactionVersion2 = 12
 // verifiedPartition is a partition of a Produce request that gets a transactional batch.
 type verifiedPartition struct {
 	asked        *protocol.ProducePartition
+	place        int // among all partitions of the request, and so of the response
 	partition    protocol.TopicPartition
 	verification *log.Verification
 	isOpen       bool
@@ -28,7 +29,10 @@ type verifiedPartition struct {
 func (p *produce) verifyTransaction(image *metadata.Image) error {
 	producer := txn.NoProducer
 	var unopened []protocol.TopicPartition
+	end := 0
 	for t := range p.req.Topics {
+		first := end
+		end += len(p.req.Topics[t].Partitions)
 		topic := p.c.target.topicOf(image, p.r.Version, &p.req.Topics[t])
 		if topic == nil || metadata.IsInternal(topic.Name) || !p.h.Decide(p.r, acl.Write, acl.Topic(topic.Name)).Allowed {
 			continue // append refuses it
@@ -47,7 +51,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 				return protocol.Errorf(protocol.ErrInvalidProducerIDMapping, "Transactional records contained more than one producer ID")
 			}
 			producer = this
-			v := verifiedPartition{asked: asked, partition: protocol.TopicPartition{Topic: topic.Name, Partition: asked.Index}}
+			v := verifiedPartition{asked: asked, place: first + i, partition: protocol.TopicPartition{Topic: topic.Name, Partition: asked.Index}}
 			v.begin(p.h.Replicas.Get(topic.Name, asked.Index), this, h.BaseSequence)
 			p.verified = append(p.verified, v)
 			if v.err == nil && !v.isOpen {
@@ -130,12 +134,13 @@ func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) err
 }
 
 // verificationOf returns the verification to append a partition's transactional batch with, or the error that refuses the
-// batch.
+// batch. The partition is the one that was added to the response last.
 func (p *produce) verificationOf(asked *protocol.ProducePartition) (*log.Verification, error) {
-	for i := range p.verified {
-		if v := &p.verified[i]; v.asked == asked {
-			return v.verification, v.err
-		}
+	for p.passed < len(p.verified) && p.verified[p.passed].place < len(p.resp.Partitions)-1 {
+		p.passed++
+	}
+	if rest := p.verified[p.passed:]; len(rest) > 0 && rest[0].asked == asked {
+		return rest[0].verification, rest[0].err
 	}
 	return nil, protocol.ErrInvalidTxnState
 }
@@ -148,5 +153,5 @@ func (p *produce) endVerifications() {
 		}
 	}
 	clear(p.verified)
-	p.verified = p.verified[:0]
+	p.verified, p.passed = p.verified[:0], 0
 }
