@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -55,6 +56,7 @@ type savedTopic struct {
 	File    string        `json:"file,omitempty"`
 	SHA256  string        `json:"sha256,omitempty"`
 	Records int64         `json:"records"`
+	Largest int           `json:"largest,omitempty"` // bytes of the largest record, not compressed
 	Offsets []savedOffset `json:"offsets,omitempty"`
 }
 
@@ -202,7 +204,10 @@ func (e *env) saveRecords(dir string, t *savedTopic) error {
 		for _, p := range committed {
 			t.Offsets = append(t.Offsets, savedOffset{p.group, p.partition, p.at})
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return a.warnOfOpenTransactions(ctx, t.Name)
 	})
 	if err != nil {
 		return err
@@ -212,11 +217,35 @@ func (e *env) saveRecords(dir string, t *savedTopic) error {
 		compressed, _ := gzip.NewWriterLevel(io.MultiWriter(w, sum), gzip.BestSpeed) // the level is valid
 		encoder := json.NewEncoder(compressed)
 		o := consumeOptions{topics: []string{t.Name}, fromBeginning: true, tail: -1, max: -1, exit: true, readCommitted: true}
-		t.Records, err = e.consume(o, func(b []byte, r *kgo.Record) ([]byte, error) { return b, encoder.Encode(newRecordJSON(r)) })
+		t.Records, err = e.consume(o, func(b []byte, r *kgo.Record) ([]byte, error) {
+			bytes := len(r.Key) + len(r.Value)
+			for _, h := range r.Headers {
+				bytes += len(h.Key) + len(h.Value) + 2*binary.MaxVarintLen32
+			}
+			t.Largest = max(t.Largest, bytes)
+			return b, encoder.Encode(newRecordJSON(r))
+		})
 		err = errors.Join(err, e.ctx.Err(), compressed.Close()) // an interrupted reader ends without an error
 		t.SHA256 = hex.EncodeToString(sum.Sum(nil))
 		return err
 	})
+}
+
+// warnOfOpenTransactions names the partitions in which a reader of committed records stops before the end. Records of
+// other producers behind that place are acknowledged, and cannot be saved yet.
+func (a *admin) warnOfOpenTransactions(ctx context.Context, topic string) error {
+	ends, err := a.offsetsAt(ctx, "latest", []string{topic})
+	if err != nil {
+		return err
+	}
+	stable, err := a.ListCommittedOffsets(ctx, topic)
+	for _, end := range sortedOffsets(ends) {
+		if s, ok := stable.Lookup(topic, end.Partition); ok && s.Err == nil && end.Err == nil && s.Offset < end.Offset {
+			fmt.Fprintf(a.env.stderr, "barnabas: warning: %s-%d has an open transaction at offset %d, so the backup may lack the %s from there on\n",
+				topic, end.Partition, s.Offset, count(int(end.Offset-s.Offset), "record"))
+		}
+	}
+	return failed(err, "cannot list offsets")
 }
 
 // writeSynced creates a file that only its owner can read, and waits until it is on the disk. After an error the file is removed.

@@ -1,10 +1,16 @@
 package cli_test
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -84,4 +90,81 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 	from.expect("first", from.run(0, "consume", "orders", "--from-beginning", "--exit"))
 	must(os.Remove(filepath.Join(dir, "backup.json")))
 	from.expect("has no complete backup", from.run(1, "restore", dir))
+}
+
+func TestOldRecordsAreRestoredAndCopied(t *testing.T) {
+	from, to := newOperator(t, []*brokertest.Broker{brokertest.Start(t)}), newOperator(t, []*brokertest.Broker{brokertest.Start(t)})
+	from.run(0, "topic", "create", "orders")
+	from.run(0, "produce", "orders", "--timestamp", strconv.FormatInt(time.Now().Add(-24*time.Hour).UnixMilli(), 10), "yesterday")
+	want := from.run(0, "consume", "orders", "--from-beginning", "--exit", "-o", "json")
+	dir := filepath.Join(t.TempDir(), "backup")
+	from.run(0, "backup", dir, "orders")
+	to.run(0, "restore", dir, "--execute")
+	to.expect(want, to.run(0, "consume", "orders", "--from-beginning", "--exit", "-o", "json"))
+	to.run(0, "topic", "delete", "orders")
+	from.run(0, "copy", "orders", "--to", to.bootstrap)
+	to.expect(want, to.run(0, "consume", "orders", "--from-beginning", "--exit", "-o", "json"))
+}
+
+// A record can have passed the limits of its topic because it was new then, or because it was compressed.
+func TestLimitsOfATopicDoNotRefuseItsBackup(t *testing.T) {
+	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t)})
+	o.run(0, "topic", "create", "large", "-c", "max.message.bytes=2000")
+	o.run(0, "produce", "large", "-z", "gzip", strings.Repeat("x", 10_000))
+	o.run(0, "topic", "create", "recent")
+	o.run(0, "produce", "recent", "--timestamp", strconv.FormatInt(time.Now().Add(-time.Minute).UnixMilli(), 10), "a")
+	o.run(0, "config", "set", "topic", "recent", "message.timestamp.before.max.ms=1000")
+	dir := filepath.Join(t.TempDir(), "backup")
+	o.run(0, "backup", dir, "*")
+	for _, topic := range []string{"large", "recent"} {
+		state := func() string {
+			return o.run(0, "config", "describe", "topic", topic) + o.run(0, "consume", topic, "--from-beginning", "--exit", "-o", "json")
+		}
+		want := state()
+		o.run(0, "topic", "delete", topic)
+		o.run(0, "restore", dir, topic, "--execute")
+		o.expect(want, state())
+	}
+}
+
+// The producers of a deleted topic go on as soon as restore has created it.
+func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
+	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t, "group.initial.rebalance.delay.ms=0")})
+	o.run(0, "topic", "create", "orders", "-p", "1")
+	o.run(0, "produce", "orders", "a", "b")
+	o.run(0, "consume", "orders", "--group", "billing", "--from-beginning", "--max", "2")
+	dir := filepath.Join(t.TempDir(), "backup")
+	o.run(0, "backup", dir, "orders")
+	o.run(0, "topic", "delete", "orders")
+	o.run(0, "topic", "create", "orders", "-p", "1")
+
+	// With the topic twice in the backup, the first entry is the producer that writes after the check.
+	var m map[string]any
+	content, err := os.ReadFile(filepath.Join(dir, "backup.json"))
+	if err = errors.Join(err, json.Unmarshal(content, &m)); err != nil {
+		t.Fatal(err)
+	}
+	m["topics"] = slices.Repeat(m["topics"].([]any), 2)
+	content, err = json.Marshal(m)
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "backup.json"), content, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	o.expect("other producers have written to orders", o.run(0, "restore", dir, "--execute"))
+	o.expect("orders          0          0    4    4", o.run(0, "group", "offsets", "billing"))
+}
+
+func TestBackupNamesAnOpenTransaction(t *testing.T) {
+	broker := brokertest.Start(t)
+	o := newOperator(t, []*brokertest.Broker{broker})
+	o.run(0, "topic", "create", "orders", "-p", "1")
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := errors.Join(client.BeginTransaction(), client.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	o.run(0, "produce", "orders", "a", "b")
+	o.expect("orders-0 has an open transaction at offset 0, so the backup may lack the 3 records from there on", o.run(0, "backup", filepath.Join(t.TempDir(), "backup"), "orders"))
 }

@@ -207,7 +207,7 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 			return row, err
 		}
 	}
-	err = c.write(ctx, t.Topic, followers, func(send func(*kgo.Record) error) (err error) {
+	_, err = c.write(ctx, t.Topic, followers, func(send func(*kgo.Record) error) (err error) {
 		o := consumeOptions{topics: []string{t.Topic}, since: c.since, tail: c.max, max: -1, exit: true, readCommitted: true, fromBeginning: c.since == "" && c.max < 0}
 		row.Records, err = c.from.consume(o, func(b []byte, r *kgo.Record) ([]byte, error) {
 			if err := c.masks.apply(r); err != nil {
@@ -224,18 +224,19 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 }
 
 // write writes the records that read sends to a topic of the target, and notes in followers which offsets they get there.
-// ctx bounds the requests before the first record.
-func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) error {
+// It returns, for each partition, the first offset that has none of these records. ctx bounds the requests before the first record.
+func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) (own map[int32]int64, err error) {
 	batch, err := c.batchBytes(ctx, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	producer, err := c.to.connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batch), kgo.MaxBufferedBytes(max(64<<20, int(batch))),
-		kgo.RecordRetries(1<<30), kgo.RecordDeliveryTimeout(max(c.to.timeout, patienceOfCopy)))
+		kgo.RecordRetries(1<<30))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer producer.Close()
+	own = map[int32]int64{}
 	var mu sync.Mutex
 	var refused error // the first
 	refusal := func() error {
@@ -245,12 +246,18 @@ func (c *copying) write(ctx context.Context, topic string, followers positions, 
 	}
 	err = read(func(r *kgo.Record) error {
 		groups := followers.upTo(r.Partition, r.Offset)
-		producer.Produce(c.to.ctx, &kgo.Record{Topic: topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, func(written *kgo.Record, err error) {
+		// The delivery timeout of the library counts from the timestamp of a record, so it would refuse all old ones.
+		limited, cancel := context.WithTimeout(c.to.ctx, max(c.to.timeout, patienceOfCopy))
+		producer.Produce(limited, &kgo.Record{Topic: topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, func(written *kgo.Record, err error) {
+			cancel()
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				refused = cmp.Or(refused, err)
 				return
+			}
+			if written.Offset == own[written.Partition] {
+				own[written.Partition]++
 			}
 			for _, g := range groups {
 				g.to = written.Offset
@@ -259,7 +266,7 @@ func (c *copying) write(ctx context.Context, topic string, followers positions, 
 		return refusal()
 	})
 	flushed := producer.Flush(c.to.ctx)
-	return cmp.Or(err, flushed, refusal())
+	return own, cmp.Or(err, flushed, refusal())
 }
 
 // create creates a topic like t in the target.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
@@ -12,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -231,9 +233,14 @@ func (r *restoring) restoreSettings(ctx context.Context) error {
 
 // restoreTopic creates a topic and writes its records. ctx bounds the requests before the first record.
 func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
+	var lifted map[string]string
 	if !r.there.Has(t.Name) {
 		settings, replicas := map[string]*string{}, t.Replicas
 		for key, value := range t.Settings {
+			settings[key] = &value
+		}
+		lifted = r.liftedLimits(t)
+		for key, value := range lifted {
 			settings[key] = &value
 		}
 		if r.replicas > 0 {
@@ -250,14 +257,66 @@ func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
 	for _, o := range t.Offsets {
 		groups = append(groups, &position{group: o.Group, partition: o.Partition, at: o.Offset, to: -1})
 	}
-	err := r.write(ctx, t.Name, groups, func(send func(*kgo.Record) error) error { return r.readRecords(t, send) })
+	own, err := r.write(ctx, t.Name, groups, func(send func(*kgo.Record) error) error { return r.readRecords(t, send) })
 	if err == nil {
+		err = r.restoreLimits(t, lifted)
+	}
+	if err == nil {
+		// Other producers may have written since the check. No group has read their records.
+		var inOrder int64
+		for _, n := range own {
+			inOrder += n
+		}
+		if inOrder < t.Records {
+			fmt.Fprintf(r.to.stderr, "barnabas: warning: other producers have written to %s during the restore; groups go on at the first such record at the latest, and may read records twice\n", printable(t.Name))
+		}
+		for _, g := range groups {
+			if g.to < 0 || g.to > own[g.partition] {
+				g.to = own[g.partition]
+			}
+		}
 		_, err = r.commit(t.Name, groups)
 	}
 	if err != nil {
 		return errors.Join(err, &failure{what: t.Name + " is not restored completely", do: "Delete it, and restore it and the topics after it by their names."})
 	}
 	return nil
+}
+
+// liftedLimits returns the settings that a new topic needs while its records are written. The records have passed the
+// limits of the topic when they were new, and perhaps compressed.
+func (r *restoring) liftedLimits(t *savedTopic) map[string]string {
+	const batchOverhead = 256 // bytes, more than the headers of a batch and of a record
+	lifted := map[string]string{}
+	most, _ := strconv.Atoi(cmp.Or(t.Settings["max.message.bytes"], r.backup.Settings["message.max.bytes"], "1000000"))
+	if t.Records > 0 && t.Largest+batchOverhead > most {
+		lifted["max.message.bytes"] = strconv.Itoa(max(t.Largest+batchOverhead, 1<<20))
+	}
+	for _, key := range []string{"message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"} {
+		if t.Records > 0 && cmp.Or(t.Settings[key], r.backup.Settings["log."+key]) != "" {
+			lifted[key] = strconv.FormatInt(1<<62, 10)
+		}
+	}
+	return lifted
+}
+
+// restoreLimits gives the settings of liftedLimits the values of the backup.
+func (r *restoring) restoreLimits(t *savedTopic, lifted map[string]string) error {
+	var changes []configChange
+	for key := range lifted {
+		if value, ok := t.Settings[key]; ok {
+			changes = append(changes, configChange{kmsg.IncrementalAlterConfigOpSet, key, &value})
+		} else {
+			changes = append(changes, configChange{kmsg.IncrementalAlterConfigOpDelete, key, nil})
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.to.ctx, r.to.timeout)
+	defer cancel()
+	_, err := r.target.alterConfigs(ctx, kmsg.ConfigResourceTypeTopic, []string{t.Name}, changes, false)
+	return err
 }
 
 // readRecords reads the file of a topic.
