@@ -66,7 +66,7 @@ func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 	refusal := ""
 	if err != nil && ctx.Err() == nil {
 		if refusal = e.explain(err).Error(); refusal != b.refusal {
-			b.Logger.Warn("Cannot balance the cluster; it is tried again every minute", "err", refusal, "do", "`barnabas cluster balance` shows what would be moved")
+			b.Logger.Warn("Cannot balance the cluster; it is tried again later", "err", refusal, "do", "`barnabas cluster balance` shows what would be moved")
 		}
 	}
 	b.refusal = refusal
@@ -88,11 +88,11 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	if len(gone) == 0 && !b.plan.wantsBalance(s, now) {
 		return false, nil
 	}
-	sizes, room, err := a.replicaSizes(ctx)
+	replicas, room, err := a.sizesByBroker(ctx)
 	if err != nil {
 		return false, err
 	}
-	s.setSizes(sizes)
+	s.setSizes(largestReplicas(replicas))
 	moves, why := s.replacements(gone), "Copying replicas of brokers that are gone to the others"
 	if len(gone) == 0 {
 		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
@@ -100,7 +100,7 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	next := s.nextMoves(moves, room)
 	if len(next) == 0 {
 		if b.plan.moves = nil; len(moves) > 0 {
-			return false, errors.New("the brokers that are to get replicas have too little room")
+			return false, errors.New("the brokers that are to get replicas have too little room, or a broker does not report its disks")
 		}
 		return false, nil
 	}

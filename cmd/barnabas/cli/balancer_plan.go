@@ -46,7 +46,8 @@ func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Du
 // isCopying reports whether a partition is being reassigned, and can get on. A reassignment that waits for a broker
 // must not keep that broker from being replaced.
 func (s *clusterState) isCopying(p *clusterPartition) bool {
-	return p.Moving && s.isLive(p.Leader) && !slices.ContainsFunc(p.Replicas, func(id int32) bool { return !s.isLive(id) })
+	behind := without(p.Replicas, p.ISR)
+	return p.Moving && s.isLive(p.Leader) && (len(behind) == 0 || slices.ContainsFunc(behind, s.isLive))
 }
 
 // receivers returns the brokers that may get replicas.
@@ -97,15 +98,24 @@ func (s *clusterState) replacements(gone []int32) []replicaMove {
 	})
 }
 
-// nextMoves chooses the moves of one step. No broker gets more than half of what it has free, nor anything if it has
-// not told how much that is.
-func (s *clusterState) nextMoves(moves []replicaMove, room map[int32]int64) (next []replicaMove) {
-	partitions, bytes := map[int32]int{}, map[int32]int64{}
+// nextMoves chooses the moves of one step. room has the free bytes of each data directory. The fullest one counts, because a
+// broker chooses the directory of a replica without knowing its size. No broker gets more than half of that, nor anything
+// that leaves less than a fifth of its space free. Nothing is copied from or to a broker that has not told its sizes.
+func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
+	partitions, bytes, held := map[int32]int{}, map[int32]int64{}, map[int32]int64{}
+	for _, t := range s.Partitions {
+		for _, id := range t.Replicas {
+			held[id] += t.Size
+		}
+	}
 	for _, m := range moves {
 		t, _ := s.find(m.Topic, m.Partition)
 		if slices.ContainsFunc(m.added(), func(id int32) bool {
-			free, known := room[id]
-			return !known || partitions[id] >= stepPartitions || bytes[id] >= stepBytes || bytes[id]+t.Size > free/2
+			if len(room[id]) == 0 || len(room[t.Leader]) == 0 || partitions[id] >= stepPartitions || bytes[id] >= stepBytes {
+				return true
+			}
+			free, gets := slices.Min(room[id]), bytes[id]+t.Size
+			return gets > free/2 || free*int64(len(room[id]))-gets < (held[id]+gets)/4
 		}) {
 			continue
 		}

@@ -1,28 +1,34 @@
 package cli
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestStepOfTheBalancerIsBounded(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		size int64
-		room map[int32]int64
+		room map[int32][]int64
 		want int
 	}{
-		{"small partitions", 1, map[int32]int64{2: 1 << 40}, stepPartitions},
-		{"large ones", stepBytes / 2, map[int32]int64{2: 1 << 40}, 2},
-		{"larger than a step", 5 * stepBytes, map[int32]int64{2: 1 << 40}, 1},
-		{"half of the room", 100, map[int32]int64{2: 600}, 3},
-		{"room that is not known", 1, nil, 0},
+		{"small partitions", 1, map[int32][]int64{1: {0}, 2: {1 << 40}}, stepPartitions},
+		{"large ones", stepBytes / 2, map[int32][]int64{1: {0}, 2: {1 << 40}}, 2},
+		{"larger than a step", 5 * stepBytes, map[int32][]int64{1: {0}, 2: {1 << 40}}, 1},
+		{"half of the room", 100, map[int32][]int64{1: {0}, 2: {600}}, 3},
+		{"several directories", 400, map[int32][]int64{1: {0}, 2: {600, 600}}, 0},
+		{"room that is not known", 1, map[int32][]int64{1: {0}}, 0},
+		{"a size that is not known", 0, map[int32][]int64{2: {600}}, 0},
 	} {
 		s := &clusterState{index: map[partitionName]int{}}
 		var moves []replicaMove
 		for i := range int32(100) {
 			s.index[partitionName{"orders", i}] = int(i)
-			s.Partitions = append(s.Partitions, clusterPartition{Topic: "orders", Partition: i, Replicas: []int32{1}, Size: tt.size})
+			s.Partitions = append(s.Partitions, clusterPartition{Topic: "orders", Partition: i, Leader: 1, Replicas: []int32{1}, Size: tt.size})
 			moves = append(moves, replicaMove{Topic: "orders", Partition: i, From: []int32{1}, To: []int32{2}})
 		}
 		if got := len(s.nextMoves(moves, tt.room)); got != tt.want {
@@ -40,5 +46,64 @@ func TestProgressTellsTheTimeLeft(t *testing.T) {
 	}
 	if got, want := p.line(began.Add(20*time.Second), 2, 400<<20), "2 partitions and 400.0 MiB left; the copies do not gain on the producers"; got != want {
 		t.Errorf("%q, not %q", got, want)
+	}
+}
+
+// If such a copy did not count, each step would begin more of them, and compare each with the same free room.
+func TestCopyCountsThoughAnotherReplicaIsAway(t *testing.T) {
+	s := &clusterState{Brokers: []clusterBroker{{ID: 1, Live: true}, {ID: 3}, {ID: 4, Live: true}}}
+	p := &clusterPartition{Moving: true, Leader: 1, Replicas: []int32{1, 4, 3}, ISR: []int32{1}}
+	if !s.isCopying(p) {
+		t.Error("broker 4 copies, and that does not count")
+	}
+	if p.ISR = []int32{1, 4}; s.isCopying(p) {
+		t.Error("a reassignment that only waits for broker 3 counts as a copy")
+	}
+}
+
+// endingMove is a cluster in which a move from broker 1 to 2 ends right after the first request for metadata.
+type endingMove struct{ ended bool }
+
+func (c *endingMove) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp := req.ResponseKind()
+	switch resp := resp.(type) {
+	case *kmsg.MetadataResponse:
+		c.ended = true
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{2, 1}}}}}
+	case *kmsg.ListPartitionReassignmentsResponse:
+		if !c.ended {
+			resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
+				{Replicas: []int32{2, 1}, AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}}}}
+		}
+	}
+	return resp, nil
+}
+
+// A plan that saw both replicas would replace that of broker 1 again, and the partition would keep one too many.
+func TestMoveThatEndsWhileTheStateIsReadAddsNoReplica(t *testing.T) {
+	_, all, err := (&admin{}).partitions(t.Context(), &endingMove{})
+	if err != nil || !slices.Equal(all[0].Replicas, []int32{2}) {
+		t.Errorf("%+v, %v", all, err)
+	}
+}
+
+func TestBalancerDoesNotFillADiskStepByStep(t *testing.T) {
+	s := &clusterState{index: map[partitionName]int{}}
+	var moves []replicaMove
+	for i := range int32(200) {
+		s.index[partitionName{"orders", i}] = int(i)
+		s.Partitions = append(s.Partitions, clusterPartition{Topic: "orders", Partition: i, Leader: 1, Replicas: []int32{1}, Size: 10})
+		moves = append(moves, replicaMove{Topic: "orders", Partition: i, From: []int32{1}, To: []int32{2}})
+	}
+	free := int64(1000)
+	for next := moves; len(next) > 0; moves = moves[len(next):] {
+		next = s.nextMoves(moves, map[int32][]int64{1: {0}, 2: {free}})
+		for _, m := range next {
+			s.Partitions[m.Partition].Replicas = m.To
+			free -= 10
+		}
+	}
+	if free != 200 {
+		t.Errorf("%d of 1000 bytes are left", free)
 	}
 }

@@ -256,19 +256,29 @@ func (s *clusterState) setSizes(sizes map[partitionName]int64) {
 // replicaSizes returns how large partitions are and how much room brokers have, as far as the
 // brokers tell.
 func (a *admin) replicaSizes(ctx context.Context) (sizes map[partitionName]int64, room map[int32]int64, err error) {
-	replicas, room, err := a.sizesByBroker(ctx)
-	sizes = map[partitionName]int64{}
+	replicas, dirs, err := a.sizesByBroker(ctx)
+	room = map[int32]int64{}
+	for id := range dirs {
+		for _, free := range dirs[id] {
+			room[id] += free
+		}
+	}
+	return largestReplicas(replicas), room, err
+}
+
+func largestReplicas(replicas map[partitionName]map[int32]int64) map[partitionName]int64 {
+	sizes := map[partitionName]int64{}
 	for name, byBroker := range replicas {
 		sizes[name] = largest(byBroker)
 	}
-	return sizes, room, err
+	return sizes
 }
 
-// sizesByBroker is replicaSizes with the size of each replica.
-func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[int32]int64, room map[int32]int64, err error) {
+// sizesByBroker is replicaSizes with the size of each replica, and the room in each data directory.
+func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[int32]int64, room map[int32][]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
-	sizes, room = map[partitionName]map[int32]int64{}, map[int32]int64{}
+	sizes, room = map[partitionName]map[int32]int64{}, map[int32][]int64{}
 	for _, shard := range a.raw.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
 		if shard.Err != nil {
 			continue // it is away
@@ -279,7 +289,7 @@ func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[
 		}
 		for _, dir := range resp.Dirs {
 			if dir.ErrorCode == 0 && dir.UsableBytes >= 0 {
-				room[shard.Meta.NodeID] += dir.UsableBytes
+				room[shard.Meta.NodeID] = append(room[shard.Meta.NodeID], dir.UsableBytes)
 			}
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {

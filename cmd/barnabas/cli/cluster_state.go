@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -185,6 +186,12 @@ func apiVersionsRequest() *kmsg.ApiVersionsRequest {
 
 // partitions reads all partitions.
 func (a *admin) partitions(ctx context.Context, newest kmsg.Requestor) (clusterID string, all []clusterPartition, err error) {
+	// Reassignments are listed before and after the topics. Otherwise one that ends in between would leave a partition that
+	// seems to keep both its old and its new replicas.
+	targets, err := a.reassignments(ctx, newest)
+	if err != nil {
+		return "", nil, failed(err, "cannot list reassignments")
+	}
 	m, err := allTopics(ctx, newest)
 	if err != nil {
 		return "", nil, err
@@ -200,10 +207,11 @@ func (a *admin) partitions(ctx context.Context, newest kmsg.Requestor) (clusterI
 	if err != nil {
 		return "", nil, err
 	}
-	targets, err := a.reassignments(ctx, newest)
+	later, err := a.reassignments(ctx, newest)
 	if err != nil {
 		return "", nil, failed(err, "cannot list reassignments")
 	}
+	maps.Copy(targets, later)
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			out := clusterPartition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
