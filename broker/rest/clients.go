@@ -74,7 +74,8 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 		if network := auth.NetworkOf(id.host); all.closed || !all.places.Take(network) {
 			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many users at a time")
 		}
-		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond), kgo.RecordDeliveryTimeout(patience),
+		// The context of a request bounds its records. A delivery timeout would count from their timestamps, and refuse old ones.
+		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
 			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.Lz4Compression(), kgo.NoCompression()))...)
 		if err != nil {
 			all.places.Add(auth.NetworkOf(id.host), -1)

@@ -400,13 +400,35 @@ func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) 
 		if err != nil {
 			return nil, err
 		}
-		i.client.SetOffsets(epochOffsets(to))
+		if err := i.setOffsets(to); err != nil {
+			return nil, err
+		}
 		i.pending = slices.DeleteFunc(i.pending, func(r *kgo.Record) bool {
 			_, moved := to.Lookup(r.Topic, r.Partition)
 			return moved
 		})
 		return noContent{}, nil
 	})
+}
+
+// setOffsets has the client go on at other offsets. The library's SetOffsets skips, without an error, partitions in which the
+// client has no position yet.
+func (i *instance) setOffsets(to kadm.Offsets) error {
+	inGroup := i.client.CommittedOffsets() // has all partitions with a position
+	for _, o := range to.Sorted() {
+		if _, ok := inGroup[o.Topic][o.Partition]; !ok && !slices.Contains(i.assigned, topicPartition{o.Topic, o.Partition}) {
+			return errorf(http.StatusConflict, "The instance has no position in %.300s-%d: read from it first, or use an assignment", o.Topic, o.Partition)
+		}
+	}
+	if len(i.assigned) == 0 {
+		i.client.SetOffsets(epochOffsets(to))
+		return nil
+	}
+	partitions := map[string][]int32{}
+	to.Each(func(o kadm.Offset) { partitions[o.Topic] = append(partitions[o.Topic], o.Partition) })
+	i.client.RemoveConsumePartitions(partitions)
+	i.client.AddConsumePartitions(to.KOffsets())
+	return nil
 }
 
 type recordV2 struct {
@@ -501,6 +523,9 @@ func (i *instance) answer(c *call, most int) (any, error) {
 			size += max(0, len(key)+len(value)-len(r.Key)-len(r.Value)) // the JSON can be much longer
 		}
 		out = append(out, recordV2{r.Topic, key, value, r.Partition, r.Offset})
+	}
+	if err := c.Context().Err(); err != nil {
+		return nil, err // the client may be gone, and a write would not tell; the records stay
 	}
 	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", i.format))
 	e := json.NewEncoder(c.w)

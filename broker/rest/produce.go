@@ -297,6 +297,7 @@ func (c *call) produceV3() (any, error) {
 		}
 	}()
 	stream := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxBodyBytes))
+	stream.DisallowUnknownFields() // or data in a wrong place would be written as null
 	for n := 1; ; n++ {
 		var in recordV3
 		err := stream.Decode(&in)

@@ -207,3 +207,44 @@ func TestOtherBrokersServeCallersOfHTTP(t *testing.T) {
 	}
 	c.do("POST", instance+"/offsets", jsonV2, "", 204, "")
 }
+
+func newOrders(t *testing.T) (c caller, v3 string) {
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
+	c = caller{t: t, url: "http://" + b.Address("HTTP")}
+	topics := "/v3/clusters/" + b.Store().Image().ClusterID() + "/topics"
+	c.do("POST", topics, "application/json", `{"topic_name":"orders","partitions_count":1,"configs":[{"name":"retention.ms","value":"-1"}]}`, 201, "")
+	return c, topics + "/orders/records"
+}
+
+func TestRecordsWithOldTimesAreWritten(t *testing.T) {
+	c, v3 := newOrders(t)
+	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1,"timestamp":1000}]}`, 200, `"offset":0`)
+	c.do("POST", v3, "application/json", `{"timestamp":"2020-01-01T00:00:00Z","value":{"type":"JSON","data":1}}`, 200, `"offset":1`)
+}
+
+// Each of these would be a record without a value, which deletes its key in a compacted topic.
+func TestUnknownFieldsOfV3AreRefused(t *testing.T) {
+	c, v3 := newOrders(t)
+	c.do("POST", v3, "application/json", `{"key":{"type":"STRING","data":"k"},"value":{"n":1}}`, 200, `"error_code":400`)
+	c.do("POST", v3, "application/json", `{"records":[{"value":1}]}`, 200, `"error_code":400`)
+}
+
+func TestPositionIsTakenOrRefused(t *testing.T) {
+	c, _ := newOrders(t)
+	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":0},{"value":1}]}`, 200, `"offset":1`)
+	const position = `{"offsets":[{"topic":"orders","partition":0,"offset":1}]}`
+	instance := c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
+	c.do("POST", instance+"/assignments", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 204, "")
+	c.do("POST", instance+"/positions", jsonV2, position, 204, "")
+	if got := c.read(instance, jsonV2, 1); got[0] != "1" {
+		t.Errorf("from offset 1 on: %v", got)
+	}
+	c.do("POST", instance+"/positions", jsonV2, `{"offsets":[{"topic":"other","partition":0,"offset":1}]}`, 409, "other-0")
+}
+
+func TestPositionOfASubscriberIsRefusedBeforeItReads(t *testing.T) {
+	c, _ := newOrders(t)
+	instance := c.newInstance("billing", `{"format":"json"}`)
+	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
+	c.do("POST", instance+"/positions/beginning", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 409, "orders-0")
+}

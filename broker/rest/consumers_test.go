@@ -1,0 +1,25 @@
+package rest
+
+import (
+	"context"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+)
+
+// The first write to a connection that the client has closed succeeds.
+func TestAbandonedRequestTakesNoRecords(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	h := &Handler{opts: Options{Registry: func(*request.Caller) (*sr.Client, error) { return nil, nil }}}
+	i := &instance{format: formatBinary, pending: []*kgo.Record{{Topic: "orders"}}, consumed: kadm.Offsets{}}
+	i.answer(&call{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), w: httptest.NewRecorder(), h: h}, maxPollBytes)
+	if len(i.pending) != 1 || len(i.consumed) != 0 {
+		t.Errorf("%d records are left, and %v would be committed", len(i.pending), i.consumed)
+	}
+}
