@@ -41,7 +41,7 @@ var allowed = map[string][]string{
 	"broker/places":              {},
 	"broker/quota":               {"broker/places", "metadata", "auth"},
 	"broker/console":             {"broker/console/recorder", "broker/httpapi", "broker/interbroker", "broker/registry/serde", "broker/request", "acl", "auth", "protocol"},
-	"broker/console/recorder":    {"broker/places", "broker/request", "log", "acl", "auth", "protocol"},
+	"broker/console/recorder":    {"broker/places", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
 	"broker/admin":               {"broker/exposition", "acl", "auth"},
 	"broker/audit":               {"broker/places", "auth"},
 	"broker/exposition":          {"platform"},

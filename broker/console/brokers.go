@@ -32,12 +32,10 @@ type brokersPage struct {
 
 type brokerRow struct {
 	brokerInfo
-	Leads     int
-	Replicas  int
-	InSync    int
-	Bytes     int64  // of its replicas; -1: not known
-	Version   string // empty: not known
-	Listeners []recorder.Listener
+	recorder.Load        // of the topics that the person may see
+	Bytes         int64  // of its replicas; -1: not known
+	Version       string // empty: not known
+	Listeners     []recorder.Listener
 }
 
 // quorum is the nodes that keep the metadata.
@@ -57,17 +55,21 @@ func (v *visit) brokers() error {
 	if err != nil {
 		return err
 	}
+	own, err := v.askOwn(recorder.Question{Census: true})
+	if err != nil {
+		return err
+	}
 	p := &brokersPage{Cluster: info}
 	answers := v.recorded(info, recorder.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
 		row := brokerRow{brokerInfo: b, Bytes: -1}
+		if load := own.Census.Brokers[b.ID]; load != nil {
+			row.Load = *load
+		}
 		if a := answers[b.ID]; a != nil {
 			row.Bytes, row.Version, row.Listeners = a.Bytes, a.Version, a.Listeners
 		}
 		p.Rows = append(p.Rows, row)
-	}
-	if err := v.countReplicas(p.Rows); err != nil {
-		return err
 	}
 	if p.Disks, err = v.disks(info); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
@@ -77,29 +79,6 @@ func (v *visit) brokers() error {
 	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
 	p.Quorum = v.quorum()
 	return v.show("brokers", "Brokers", "brokers", p)
-}
-
-// countReplicas counts the leaders and replicas of the topics that the person may see.
-func (v *visit) countReplicas(rows []brokerRow) error {
-	byID := map[int32]*brokerRow{}
-	for i := range rows {
-		byID[rows[i].ID] = &rows[i]
-	}
-	count := func(ids []int32, add func(*brokerRow)) {
-		for _, id := range ids {
-			if b := byID[id]; b != nil {
-				add(b)
-			}
-		}
-	}
-	return v.walkTopics("", func(t *kmsg.DescribeTopicPartitionsResponseTopic) bool {
-		for _, part := range t.Partitions {
-			count([]int32{part.LeaderID}, func(b *brokerRow) { b.Leads++ })
-			count(part.Replicas, func(b *brokerRow) { b.Replicas++ })
-			count(part.ISR, func(b *brokerRow) { b.InSync++ })
-		}
-		return true
-	})
 }
 
 // certificate is one that a listener of a broker shows or trusts.

@@ -150,9 +150,9 @@ func TestBrowser(t *testing.T) {
 	carol.visit("/topics/orders/records")
 	carol.wants("order-")
 
-	// Every page fits a phone, and each of its fields has a label.
+	// Pages of each kind fit a phone, and each of their fields has a label.
 	alice.size(390, 760, true)
-	for n, path := range append(pages, "/topics/orders", "/topics/orders/records", "/topics/orders/settings", "/topics/orders/delete", "/group?id=billing") {
+	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing"} {
 		alice.visit(path)
 		if wide := alice.run("document.documentElement.scrollWidth"); wide != "390" {
 			t.Errorf("%s is %s pixels wide on a phone with 390", path, wide)

@@ -218,13 +218,16 @@ func text(s *string) string {
 // maxPartitionsAsked is the number of partitions of one answer about topics.
 const maxPartitionsAsked = 2000
 
-// walkTopics calls f for each topic that the person may see, in the order of their names, from a name on. A topic with
-// many partitions comes in several parts. The walk ends when f returns false.
-func (c *cluster) walkTopics(from string, f func(*kmsg.DescribeTopicPartitionsResponseTopic) bool) error {
+// walkTopics calls f for each of some topics that exists and that the person may see, in the order of their names. A topic
+// with many partitions comes in several parts.
+func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartitionsResponseTopic)) error {
+	if len(names) == 0 {
+		return nil // the request would stand for all topics
+	}
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = maxPartitionsAsked
-	if from != "" {
-		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: from}
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 	}
 	for {
 		resp, err := ask[*kmsg.DescribeTopicPartitionsResponse](c, anyBroker, req)
@@ -232,8 +235,8 @@ func (c *cluster) walkTopics(from string, f func(*kmsg.DescribeTopicPartitionsRe
 			return err
 		}
 		for i := range resp.Topics {
-			if t := &resp.Topics[i]; t.ErrorCode == 0 && t.Topic != nil && !f(t) {
-				return nil
+			if t := &resp.Topics[i]; t.ErrorCode == 0 && t.Topic != nil {
+				f(t)
 			}
 		}
 		if resp.NextCursor == nil {

@@ -21,16 +21,37 @@ type answers map[int32]*recorder.Answer
 // recorded asks the recorders of all brokers that serve. The result lacks those that do not answer, such as brokers of Apache
 // Kafka. A page is still of use without them.
 func (c *cluster) recorded(info *clusterInfo, q recorder.Question) answers {
-	req := kmsg.NewPtrEnvelopeRequest()
-	req.RequestData, _ = json.Marshal(q)
 	all := answers{}
-	askEach(c, toLive(info, req), func(id int32, resp *kmsg.EnvelopeResponse) error {
-		if a := new(recorder.Answer); resp.ErrorCode == 0 && json.Unmarshal(resp.ResponseData, a) == nil && a.Interval > 0 {
+	askEach(c, toLive(info, envelopeOf(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
+		if a, err := answerOf(resp); err == nil && a.Interval > 0 {
 			all[id] = a
 		}
 		return nil
 	})
 	return all
+}
+
+// askOwn asks the recorder of the broker that serves the page.
+func (c *cluster) askOwn(q recorder.Question) (*recorder.Answer, error) {
+	resp, err := ask[*kmsg.EnvelopeResponse](c, anyBroker, envelopeOf(q))
+	if err != nil {
+		return nil, err
+	}
+	return answerOf(resp)
+}
+
+func envelopeOf(q recorder.Question) *kmsg.EnvelopeRequest {
+	req := kmsg.NewPtrEnvelopeRequest()
+	req.RequestData, _ = json.Marshal(q) // a Question has only plain fields
+	return req
+}
+
+func answerOf(resp *kmsg.EnvelopeResponse) (*recorder.Answer, error) {
+	if resp.ErrorCode != 0 {
+		return nil, protocol.ErrorCode(resp.ErrorCode)
+	}
+	a := new(recorder.Answer)
+	return a, json.Unmarshal(resp.ResponseData, a)
 }
 
 func (all answers) incomplete() bool {

@@ -30,7 +30,7 @@ func TestLargeCluster(t *testing.T) {
 		t.Skip("make console-large runs it")
 	}
 	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "offsets.topic.num.partitions=10", "log.segment.bytes=1048576")
-	c := client(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(), kgo.MetadataMaxAge(time.Hour))
+	c := client(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMaxAge(time.Hour), kgo.ProduceRequestTimeout(5*time.Minute))
 	admin, groups := kadm.NewClient(c), *large/5
 	var names []string
 	for n := range *large {
@@ -46,11 +46,12 @@ func TestLargeCluster(t *testing.T) {
 		records = append(records, &kgo.Record{Topic: names[n/10], Partition: int32(n % 10), Value: []byte("x")})
 	}
 	produce(t, c, records...)
-	commitAll(t, admin, names[:groups], 1)
+	c.Close() // what its connections hold must not count as the memory before
+	commitAll(t, b, names[:groups], 1)
 	heapBefore, totalBefore := memory()
 
 	// Every group falls behind in all its partitions, so that the history has a curve for each.
-	commitAll(t, admin, names[:groups], 0)
+	commitAll(t, b, names[:groups], 0)
 	p := visitor(t, b)
 	lag := fmt.Sprintf("Lag <strong>%d<", len(records))
 	for end := time.Now().Add(5 * time.Minute); !strings.Contains(strings.ReplaceAll(p.page, "\u202f", ""), lag); p.get("/") {
@@ -85,8 +86,10 @@ func TestLargeCluster(t *testing.T) {
 }
 
 // commitAll commits an offset in the ten partitions of each topic, for a group with the topic's name.
-func commitAll(t *testing.T, admin *kadm.Client, topics []string, at int64) {
+func commitAll(t *testing.T, b *brokertest.Broker, topics []string, at int64) {
 	t.Helper()
+	admin := kadm.NewClient(client(t, b))
+	defer admin.Close()
 	var all sync.WaitGroup
 	for part := range slices.Chunk(topics, 100) {
 		all.Go(func() {

@@ -98,54 +98,29 @@ func (v *visit) overview() error {
 	return v.show("overview", "Overview", "overview", o)
 }
 
-// tally counts partitions with the same trouble, and keeps the name of one.
-type tally struct {
-	count int
-	first string
-}
-
-func (t *tally) add(topic string, partition int32) {
-	if t.count++; t.count == 1 {
-		t.first = fmt.Sprintf("%s-%d", topic, partition)
+func tallyText(t recorder.Tally, what string) string {
+	if t.Count == 1 {
+		return fmt.Sprintf("Partition %s-%d %s.", t.First.Topic, t.First.Partition, what)
 	}
-}
-
-func (t *tally) text(what string) string {
-	if t.count == 1 {
-		return fmt.Sprintf("Partition %s %s.", t.first, what)
-	}
-	return fmt.Sprintf("%s partitions, %s among them, %s.", numberText(t.count), t.first, what)
+	return fmt.Sprintf("%s partitions, %s-%d among them, %s.", numberText(t.Count), t.First.Topic, t.First.Partition, what)
 }
 
 // findPartitionTroubles looks at all partitions that the person may see.
 func (v *visit) findPartitionTroubles(o *overviewPage) error {
-	var leaderless, behind tally
-	last := ""
-	err := v.walkTopics("", func(t *kmsg.DescribeTopicPartitionsResponseTopic) bool {
-		if *t.Topic != last {
-			last = *t.Topic
-			o.Topics++
-		}
-		o.Partitions += len(t.Partitions)
-		for _, p := range t.Partitions {
-			switch {
-			case p.LeaderID < 0:
-				leaderless.add(*t.Topic, p.Partition)
-			case len(p.ISR) < len(p.Replicas):
-				behind.add(*t.Topic, p.Partition)
-			}
-		}
-		return true
-	})
-	if leaderless.count > 0 {
-		o.Troubles = append(o.Troubles, trouble{true, leaderless.text("cannot be read or written: no replica leads"),
+	a, err := v.askOwn(recorder.Question{Census: true})
+	if err != nil {
+		return err
+	}
+	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
+	if a.Census.Leaderless.Count > 0 {
+		o.Troubles = append(o.Troubles, trouble{true, tallyText(a.Census.Leaderless, "cannot be read or written: no replica leads"),
 			"Start the brokers that have the replicas.", "barnabas topic describe --unavailable", "/topics?only=trouble"})
 	}
-	if behind.count > 0 {
-		o.Troubles = append(o.Troubles, trouble{false, behind.text("cannot afford to lose another replica: some are not in sync"),
+	if a.Census.Behind.Count > 0 {
+		o.Troubles = append(o.Troubles, trouble{false, tallyText(a.Census.Behind, "cannot afford to lose another replica: some are not in sync"),
 			"This passes by itself when all brokers serve and their disks have room.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
 	}
-	return err
+	return nil
 }
 
 func diskTroubles(disks []disk) (found []trouble) {

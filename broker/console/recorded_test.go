@@ -229,3 +229,32 @@ func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
 	bob.get("/topics/orders/records/0/0")
 	bob.wants("one record", 200, `"cups": 150`, "Protobuf, schema 2")
 }
+
+func TestTopicsAreCountedAndSearched(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 3, "barnabas.console.listener=HTTP://127.0.0.1:0", "min.insync.replicas=1")
+	admin := kadm.NewClient(client(t, brokers[0]))
+	var names []string
+	for n := range 101 {
+		names = append(names, fmt.Sprintf("Few-%03d", n))
+	}
+	for replicas, names := range map[int16][]string{1: names, 3: {"safe"}} {
+		if created, err := admin.CreateTopics(t.Context(), 1, replicas, nil, names...); err != nil || created.Error() != nil {
+			t.Fatal(err, created.Error())
+		}
+	}
+	p := visitor(t, brokers[0])
+	p.until("/", `<a href="/topics">102</a>`, "<dd>102</dd>")
+	p.get("/topics?find=fEW")
+	p.wants("the first page", 200, "/topics/Few-000", "/topics/Few-099")
+	p.lacks("the first page", "/topics/Few-100")
+	p.get("/topics" + p.link("?find"))
+	p.wants("the second page", 200, "/topics/Few-100")
+	p.lacks("the second page", "/topics/Few-099", "/topics/safe", "Next page")
+	p.until("/topics?only=trouble", "No topic matches")
+
+	brokers[2].Stop()
+	p.until("/", "cannot be read or written", "Partition safe-0 cannot afford")
+	p.until("/topics?only=trouble", "1 without a leader", "1 not in sync")
+	p.get("/brokers")
+	p.wants("the brokers", 200, "away")
+}

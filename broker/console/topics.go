@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	topicsOnPage     = 100
+	topicsOnPage     = recorder.MaxFound - 1
 	partitionsOnPage = 200
 )
 
@@ -44,36 +44,23 @@ type topicsPage struct {
 
 func (v *visit) topics() error {
 	p := &topicsPage{Find: v.value("find"), Only: v.value("only"), From: v.value("from"), Rows: []topicRow{}}
-	find := strings.ToLower(p.Find)
-	shown := func(t *topicRow) bool {
-		return strings.Contains(strings.ToLower(t.Name), find) && (p.Only != "trouble" || t.Leaderless+t.Behind > 0) && t.Internal == (p.Only == "internal" || p.Only == "trouble" && t.Internal)
+	own, err := v.askOwn(recorder.Question{Search: &recorder.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
+	if err != nil {
+		return err
 	}
-	var now *topicRow
-	finish := func() bool {
-		if now != nil && shown(now) {
-			if len(p.Rows) == topicsOnPage {
-				p.Next = now.Name
-				return false
-			}
-			p.Rows = append(p.Rows, *now)
-		}
-		return true
+	names := own.Found
+	if len(names) > topicsOnPage {
+		names, p.Next = names[:topicsOnPage], names[topicsOnPage]
 	}
-	err := v.walkTopics(p.From, func(t *kmsg.DescribeTopicPartitionsResponseTopic) bool {
-		if now == nil || now.Name != *t.Topic {
-			if !finish() {
-				now = nil
-				return false
-			}
-			now = &topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1}
+	err = v.walkTopics(names, func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
+		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
+			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1})
 		}
-		now.add(t)
-		return true
+		p.Rows[len(p.Rows)-1].add(t)
 	})
 	if err != nil {
 		return err
 	}
-	finish()
 	info, err := v.describe()
 	if err != nil {
 		return err

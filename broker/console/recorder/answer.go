@@ -27,6 +27,8 @@ type Question struct {
 	Topic    string   `json:",omitempty"` // Curves of this topic
 	Group    string   `json:",omitempty"` // Curves and Partitions of this group
 	Rates    []string `json:",omitempty"` // Rates of these topics
+	Census   bool     `json:",omitempty"`
+	Search   *Search  `json:",omitempty"` // Found
 }
 
 // Answer is what one broker has recorded, as far as the person that asks may see it.
@@ -35,6 +37,8 @@ type Answer struct {
 	Listeners []Listener
 	Bytes     int64 // of all replicas; -1: not told
 	Refusals  []Refusal
+	Census    *Census
+	Found     []string // names of topics
 
 	Interval   time.Duration // between two values of a curve
 	Curves     map[Figure]Curve
@@ -75,6 +79,12 @@ func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) 
 	a := &Answer{Bytes: -1, Interval: r.opts.Interval}
 	if who.Sees(acl.Describe, acl.Cluster()) {
 		r.describe(a, &q, who)
+	}
+	if q.Census {
+		a.Census = census(r.opts.Context.Image(), who.Sees)
+	}
+	if q.Search != nil {
+		a.Found = q.Search.find(r.opts.Context.Image(), who.Sees)
 	}
 	r.history.answer(a, &q, who.Sees)
 	return json.Marshal(a)

@@ -1,10 +1,10 @@
 // Package recorder keeps what the console shows of one broker and Kafka's protocol has no request for: figures of the last
-// hours, refusals of the last hour, the broker's version, connections and certificates.
+// hours, refusals of the last hour, the broker's version, connections and certificates. It also counts and searches topics.
 //
 // Every broker has a [Recorder]. The console of any broker sends it a [Question] in the name of a person, and gets an
 // [Answer] that has only what this person may see at that moment:
 //
-//	figures of a topic       Describe on the topic
+//	a topic and its figures  Describe on the topic
 //	lag in a partition       Describe on the group and on the topic
 //	a refusal                Describe on the cluster and on the resource that was refused
 //	everything else          Describe on the cluster

@@ -119,10 +119,11 @@ func rates(before, now map[string]counters, passed time.Duration) (sample []read
 
 // appendState appends the figures that are no rates.
 func (r *Recorder) appendState(sample []reading) []reading {
-	for t := range r.opts.Context.Image().Topics() {
+	image := r.opts.Context.Image()
+	for t := range image.Topics() {
 		behind := int64(0)
 		for _, p := range t.Partitions {
-			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+			if inTrouble(image, p) {
 				behind++
 			}
 		}

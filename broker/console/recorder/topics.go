@@ -1,0 +1,100 @@
+package recorder
+
+import (
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Kafka's protocol can neither count nor search topics: a client has to list all partitions. With 50,000 of them that takes
+// a quarter of a second, so these two questions are answered from the metadata itself, with the same right.
+
+// Census counts the topics that a person may describe.
+type Census struct {
+	Topics, Partitions int
+	Leaderless, Behind Tally // the latter have a leader, and a replica that is not in sync
+	Brokers            map[int32]*Load
+}
+
+// Tally counts partitions with the same trouble, and keeps the first.
+type Tally struct {
+	Count int
+	First protocol.TopicPartition
+}
+
+func (t *Tally) add(topic string, partition int) {
+	if t.Count++; t.Count == 1 {
+		t.First = protocol.TopicPartition{Topic: topic, Partition: int32(partition)}
+	}
+}
+
+// Load is the partitions that a broker leads, has a replica of, and is in sync with.
+type Load struct{ Leads, Replicas, InSync int }
+
+func isLeaderless(image *metadata.Image, p *metadata.Partition) bool { return !image.IsAlive(p.Leader) }
+
+func inTrouble(image *metadata.Image, p *metadata.Partition) bool {
+	return len(p.ISR) < len(p.Replicas) || isLeaderless(image, p)
+}
+
+func census(image *metadata.Image, may rights) *Census {
+	c := &Census{Brokers: map[int32]*Load{}}
+	load := func(id int32) *Load {
+		l := c.Brokers[id]
+		if l == nil {
+			l = new(Load)
+			c.Brokers[id] = l
+		}
+		return l
+	}
+	for t := range image.Topics() {
+		if !may(acl.Describe, acl.Topic(t.Name)) {
+			continue
+		}
+		c.Topics++
+		c.Partitions += len(t.Partitions)
+		for n, p := range t.Partitions {
+			if isLeaderless(image, p) {
+				c.Leaderless.add(t.Name, n)
+			} else if load(p.Leader).Leads++; len(p.ISR) < len(p.Replicas) {
+				c.Behind.add(t.Name, n)
+			}
+			for _, id := range p.Replicas {
+				load(id).Replicas++
+			}
+			for _, id := range p.ISR {
+				load(id).InSync++
+			}
+		}
+	}
+	return c
+}
+
+// MaxFound is the number of topics that a Search finds at most.
+const MaxFound = 101
+
+// Search selects topics that a person may describe, in the order of their names.
+type Search struct {
+	From     string // the first name that may be found
+	Part     string // of the name, in any case
+	Trouble  bool   // only topics with a partition that is leaderless or behind, internal or not
+	Internal bool   // otherwise: internal topics in place of the others
+}
+
+func (s *Search) find(image *metadata.Image, may rights) (names []string) {
+	part := strings.ToLower(s.Part)
+	for t := range image.TopicsFrom(s.From) {
+		wanted := !s.Trouble && metadata.IsInternal(t.Name) == s.Internal
+		for i := 0; s.Trouble && !wanted && i < len(t.Partitions); i++ {
+			wanted = inTrouble(image, t.Partitions[i])
+		}
+		if wanted && strings.Contains(strings.ToLower(t.Name), part) && may(acl.Describe, acl.Topic(t.Name)) {
+			if names = append(names, t.Name); len(names) == MaxFound {
+				break
+			}
+		}
+	}
+	return names
+}
