@@ -76,7 +76,7 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 		}
 		// The context of a request bounds its records. A delivery timeout would count from their timestamps, and refuse old ones.
 		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
-			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.Lz4Compression(), kgo.NoCompression()))...)
+			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 		if err != nil {
 			all.places.Add(auth.NetworkOf(id.host), -1)
 			return nil, nil, err

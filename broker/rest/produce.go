@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,9 @@ func (c *call) produce() (any, error) {
 			return nil, err
 		}
 	}
-	req, err := c.readProduceRequest()
+	body := bodies.Get().(*bytes.Buffer)
+	defer releaseBody(body) // the client is done with a record when it has called the promise
+	req, err := c.readProduceRequest(body)
 	if err != nil {
 		return nil, err
 	}

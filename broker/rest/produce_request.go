@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -34,10 +35,19 @@ type requestReader struct {
 	body []byte
 }
 
-// readProduceRequest reads the body of a request of v2.
-func (c *call) readProduceRequest() (req produceRequest, err error) {
-	// The length is only what the client says, so a silent client must not get much memory for it.
-	body := bytes.NewBuffer(make([]byte, 0, min(max(c.ContentLength, 0), 256<<10)+bytes.MinRead))
+// bodies are buffers for the bodies of requests, of up to maxKeptBodyBytes.
+var bodies = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+const maxKeptBodyBytes = 1 << 20
+
+func releaseBody(body *bytes.Buffer) {
+	if body.Reset(); body.Cap() <= maxKeptBodyBytes {
+		bodies.Put(body)
+	}
+}
+
+// readProduceRequest reads the body of a request of v2 into an empty buffer, to which the keys and values then point.
+func (c *call) readProduceRequest(body *bytes.Buffer) (req produceRequest, err error) {
 	if _, err := body.ReadFrom(http.MaxBytesReader(c.w, c.Body, maxBodyBytes)); err != nil || body.Len() == 0 {
 		return req, bodyError(err)
 	}
