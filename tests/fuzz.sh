@@ -22,7 +22,7 @@ families=(
 	"tls auth/tlsconf auth/internal/javaregexp"
 	"configuration broker/config"
 	"telemetry broker"
-	"schemas broker/registry/avro broker/registry/jsonschema broker/registry/protobuf broker/registry/serde"
+	"schemas broker/registry/avro broker/registry/jsonschema broker/registry/protobuf broker/registry/serde broker/registry/document"
 )
 
 # targets prints "directory target" for the packages given, each with an optional pattern of names.

@@ -235,3 +235,22 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 
 kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
 	go run ./tests/kubernetes $(KUBERNETES_FLAGS)
+
+.PHONY: schemas schemas-karapace schemas-bench schemas-cost
+
+SCHEMAS := go test -count=1 -v -timeout 30m
+# A Python that can import Karapace; tests/schemas/install-karapace.sh makes one.
+KARAPACE ?= $(error KARAPACE is not set; see tests/schemas/install-karapace.sh)
+
+schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
+	$(SCHEMAS) ./broker/registry/avro ./broker/registry/jsonschema ./broker/registry/protobuf -run TestCompatibilityIs
+	$(SCHEMAS) ./tests/schemas -run 'TestSerializers|TestGeneratedAvroPairs' -peers
+
+schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
+	$(SCHEMAS) ./tests/schemas -run Karapace -karapace "$(KARAPACE)"
+
+schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
+	$(SCHEMAS) ./tests/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
+
+schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
+	$(SCHEMAS) ./broker/registry -run TestCostOfHostileSchemas -timed

@@ -72,6 +72,11 @@ func formOf(kind, text string, references []Reference) (form string) {
 	if err != nil {
 		return ""
 	}
+	return digestOf(kind, form, references)
+}
+
+// digestOf returns the result of formOf for that of plainFormOf.
+func digestOf(kind, form string, references []Reference) string {
 	head, err := json.Marshal(struct {
 		Type       string
 		References []Reference

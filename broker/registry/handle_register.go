@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
+	"github.com/barnabas-broker/barnabas/broker/registry/protobuf"
 )
 
 // candidate is a schema that a client has sent, to register it or to compare it.
@@ -56,12 +57,7 @@ func (c *call) candidate() (s candidate, err error) {
 	if err != nil {
 		return s, err
 	}
-	busy := c.work().do(func() {
-		if s.parsed, err = parse(s.kind, text, imports); err == nil {
-			s.text = s.parsed.Text(c.flag("normalize"))
-			s.form = formOf(s.kind, s.text, s.references)
-		}
-	})
+	busy := c.work().do(func() { err = s.read(text, imports, c.flag("normalize")) })
 	if busy != nil {
 		return s, busy
 	}
@@ -76,6 +72,23 @@ func (c *call) candidate() (s candidate, err error) {
 		return s, errorf(codeInvalidSchema, "The schema cannot be compared with others")
 	}
 	return s, nil
+}
+
+// read parses the text of a candidate that has its type and its references.
+func (s *candidate) read(text string, imports []document.Import, normalize bool) (err error) {
+	if s.kind == typeProtobuf {
+		text = protobuf.AsText(text)
+	}
+	if s.parsed, err = parse(s.kind, text, imports); err != nil {
+		return err
+	}
+	s.text = s.parsed.Text(normalize)
+	if p, ok := s.parsed.(protobufContent); ok { // to parse it again would take half as long as all before
+		s.form = digestOf(s.kind, p.Form(), s.references)
+	} else {
+		s.form = formOf(s.kind, s.text, s.references)
+	}
+	return nil
 }
 
 // references reads the references of a schema, and returns the schemas that they refer to.

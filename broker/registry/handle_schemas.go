@@ -45,6 +45,7 @@ type schemaAnswer struct {
 	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
 	Text       string          `json:"schema"`
 	MaxID      int             `json:"maxId,omitempty"`
+	Subjects   []string        `json:"subjects,omitzero"`
 }
 
 func answerOf(v *Version) versionAnswer {
@@ -261,7 +262,10 @@ func (c *call) getSchema() (any, error) {
 	if c.flag("fetchMaxId") {
 		c.h.store.View(func(s *State) { a.MaxID = s.maxID })
 	}
-	return a, nil
+	if c.flag("includeSubjects") { // Karapace's REST proxy asks so, and fails without the list
+		a.Subjects, err = c.subjectsOf()
+	}
+	return a, err
 }
 
 func (c *call) getSchemaText() (any, error) {
@@ -295,13 +299,19 @@ func (c *call) versionsOf() (list []*Version, err error) {
 	return list, err
 }
 
-func (c *call) getSchemaSubjects() (any, error) {
+// subjectsOf returns the subjects of the versions that versionsOf returns.
+func (c *call) subjectsOf() ([]string, error) {
 	versions, err := c.versionsOf()
-	var names []string
+	names := []string{}
 	for _, v := range versions {
 		names = append(names, v.Subject)
 	}
-	return page(c, slices.Compact(names)), err
+	return slices.Compact(names), err
+}
+
+func (c *call) getSchemaSubjects() (any, error) {
+	names, err := c.subjectsOf()
+	return page(c, names), err
 }
 
 func (c *call) getSchemaVersions() (any, error) {

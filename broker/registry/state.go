@@ -156,6 +156,9 @@ func (s *State) apply(key, value []byte) error {
 	if err := json.Unmarshal(key, &k); err != nil {
 		return fmt.Errorf("the key is not JSON: %w", err)
 	}
+	if len(value) == 0 {
+		value = nil // Karapace deletes with an empty value
+	}
 	subject := ""
 	if k.Subject != nil {
 		subject = *k.Subject

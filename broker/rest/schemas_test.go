@@ -57,6 +57,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 	}
 	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"value_schema_id":2,"records":[{"value":{"n":1}}]}`, 422, "has the type JSON")
 	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"key_schema":"\"string\"","records":[{"key":"k"}]}`, 200, `"key_schema_id":4,"value_schema_id":null`)
+	c.do("GET", "/schemas/ids/1?includeSubjects=True", "application/json", "", 200, `"subjects":["avro-value"]`)
 	c.do("GET", "/subjects", "application/json", "", 200, `["avro-key","avro-value","jsonschema-value","protobuf-value"]`)
 }
 

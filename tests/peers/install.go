@@ -104,6 +104,11 @@ func (c *Cache) JavaStreams(version, source string) (classPath string, err error
 	if err != nil {
 		return "", err
 	}
+	return c.javaProgram(libs, version, source)
+}
+
+// javaProgram compiles one file of the repository against the jars in a folder, and returns the class path to run it with.
+func (c *Cache) javaProgram(libs, version, source string) (classPath string, err error) {
 	if err := c.need("javac"); err != nil {
 		return "", err
 	}
@@ -244,11 +249,14 @@ func replaceInFile(path, old, new string) error {
 
 // KafkaJS returns a folder whose node_modules holds KafkaJS and codecs for it.
 func (c *Cache) KafkaJS() (string, error) {
+	return c.npm("kafkajs-"+kafkaJS, "kafkajs@"+kafkaJS, "kafkajs-snappy@1.1.0", "lz4js@0.2.0", "@bokuweb/zstd-wasm@0.0.27")
+}
+
+func (c *Cache) npm(name string, packages ...string) (string, error) {
 	if err := c.need("node"); err != nil {
 		return "", err
 	}
-	packages := []string{"kafkajs@" + kafkaJS, "kafkajs-snappy@1.1.0", "lz4js@0.2.0", "@bokuweb/zstd-wasm@0.0.27"}
-	name, key := "kafkajs-"+kafkaJS, strings.Join(packages, " ")
+	key := strings.Join(packages, " ")
 	if !c.installed(name, key) {
 		if err := c.need("npm"); err != nil {
 			return "", err

@@ -60,7 +60,7 @@ func (d *decoder) take(size int64) (b []byte) {
 }
 
 func (d *decoder) value(n *node, depth int) error {
-	if d.values++; d.values > document.MaxValues || depth > document.MaxDepth || d.out.Len() > d.maxBytes {
+	if d.values++; d.values > document.MaxDataValues || depth > document.MaxDepth || d.out.Len() > d.maxBytes {
 		return document.ErrDataTooLarge
 	}
 	switch n.kind {

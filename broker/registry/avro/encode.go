@@ -11,7 +11,7 @@ import (
 )
 
 // maxEncodeSteps limits the work of Encode. Defaults and the branches of unions make it more than one step for each value.
-const maxEncodeSteps = 10 * document.MaxValues
+const maxEncodeSteps = 10 * document.MaxDataValues
 
 // Encode appends the data for a value in Avro's JSON encoding; see Decode. It also takes a value of a union without the
 // name of its type, for the first branch that fits, and a record without the fields that have defaults. It refuses fields

@@ -156,7 +156,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 }
 
 func (p *parser) read(text string) (*node, error) {
-	v, err := document.Parse(text)
+	v, err := p.documents.Parse(text)
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +164,7 @@ func (p *parser) read(text string) (*node, error) {
 }
 
 type parser struct {
+	documents     document.Parser
 	named         map[name]*node
 	defaults      []*field
 	defaultChecks int

@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// MaxDataBytes bounds a key or a value of a record, as JSON and in the format of its schema. MaxValues and MaxDepth
-// bound it too.
-const MaxDataBytes = 8 << 20
+// Bounds of a key or a value of a record, as JSON and in the format of its schema. MaxDepth bounds it too.
+const (
+	MaxDataBytes  = 8 << 20
+	MaxDataValues = 100_000
+)
 
 // ErrDataTooLarge means that a key or a value exceeds a bound, or takes too many steps to check. It may be valid.
-var ErrDataTooLarge = fmt.Errorf("the data is too large or too complex: at most %d bytes and %d values are converted", MaxDataBytes, MaxValues)
+var ErrDataTooLarge = fmt.Errorf("the data is too large or too complex: at most %d bytes and %d values are converted", MaxDataBytes, MaxDataValues)
 
 // Mismatch says where data does not fit its schema, and why. Its text is made on demand, because most mismatches only
 // rule out one of several alternatives.

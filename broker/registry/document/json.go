@@ -2,16 +2,16 @@ package document
 
 import (
 	"bytes"
-	"encoding/json"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Bounds of a document. The largest schemas that code generators make have some thousand values.
 const (
 	MaxTextBytes = 512 << 10 // so that it fits into a record of the default max.message.bytes
 	MaxDepth     = 200       // of JSON values in each other
-	MaxValues    = 100_000
+	MaxValues    = 20_000    // of a schema and those that it refers to together
 )
 
 // Kind is the type of a Value.
@@ -57,18 +57,29 @@ func (v *Value) Get(key string) *Value {
 	return &v.Items[i]
 }
 
-// AppendText appends a text as JSON. It escapes no more than necessary.
+// AppendText appends a text as JSON. It escapes what encoding/json escapes, without the characters of HTML.
 func AppendText(b *bytes.Buffer, text string) {
-	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
-		b.WriteByte('"')
-		b.WriteString(text)
-		b.WriteByte('"')
-		return
+	const named, names, digits = "\"\\\b\f\n\r\t", `"\bfnrt`, "0123456789abcdef"
+	b.WriteByte('"')
+	start := 0
+	for i, r := range text {
+		if r >= ' ' && r != '"' && r != '\\' && r != '\u2028' && r != '\u2029' && r != utf8.RuneError {
+			continue
+		}
+		_, size := utf8.DecodeRuneInString(text[i:])
+		if r == utf8.RuneError && size > 1 {
+			continue // the character itself, not an invalid byte
+		}
+		b.WriteString(text[start:i])
+		start = i + size
+		if n := strings.IndexByte(named, text[i]); n >= 0 {
+			b.Write([]byte{'\\', names[n]})
+		} else {
+			b.Write([]byte{'\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15]})
+		}
 	}
-	e := json.NewEncoder(b)
-	e.SetEscapeHTML(false)
-	e.Encode(text)
-	b.Truncate(b.Len() - 1) // the encoder ends with a line feed
+	b.WriteString(text[start:])
+	b.WriteByte('"')
 }
 
 // AppendTo appends the value as JSON without white space. If sorted is true, the members of objects are in the order of

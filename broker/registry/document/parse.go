@@ -1,19 +1,31 @@
 package document
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Parse reads a schema.
-func Parse(text string) (Value, error) {
+func Parse(text string) (Value, error) { return new(Parser).Parse(text) }
+
+// Parser reads a schema and those that it refers to, which have MaxValues together. The zero value is ready.
+type Parser struct{ values int }
+
+// Parse reads one of the schemas.
+func (p *Parser) Parse(text string) (Value, error) {
 	if len(text) > MaxTextBytes {
 		return Value{}, fmt.Errorf("the schema has %d bytes, more than %d", len(text), MaxTextBytes)
 	}
-	v, err := read([]byte(text), text)
+	r := reader{text: text, values: p.values, maxValues: MaxValues}
+	v, err := r.read([]byte(text))
+	p.values = r.values
 	if err != nil {
 		return v, fmt.Errorf("the schema is not valid JSON: %w", err)
 	}
@@ -25,24 +37,24 @@ func ParseData(data []byte) (Value, error) {
 	if len(data) > MaxDataBytes {
 		return Value{}, ErrDataTooLarge
 	}
-	return read(data, string(data))
+	r := reader{text: string(data), maxValues: MaxDataValues}
+	return r.read(data)
 }
 
 // reader takes a text apart that is known to be valid JSON.
 type reader struct {
-	text   string
-	pos    int
-	values int
-	items  []Value  // of the arrays and objects that have begun; each gets a slice of the right size at its end
-	keys   []string // likewise
+	text              string
+	pos               int
+	values, maxValues int
+	items             []Value  // of the arrays and objects that have begun; each gets a slice of the right size at its end
+	keys              []string // likewise
 }
 
-// read reads a text, which data has too.
-func read(data []byte, text string) (Value, error) {
-	if !json.Valid(data) {
-		return Value{}, json.Unmarshal(data, new(json.RawMessage)) // says what is wrong
+// read reads the text, which data has too.
+func (r *reader) read(data []byte) (Value, error) {
+	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) {
+		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF) // says what is wrong
 	}
-	r := reader{text: text}
 	return r.value(0)
 }
 
@@ -56,8 +68,8 @@ func (r *reader) next() byte {
 }
 
 func (r *reader) value(depth int) (v Value, err error) {
-	if r.values++; r.values > MaxValues {
-		return v, fmt.Errorf("more than %d values", MaxValues)
+	if r.values++; r.values > r.maxValues {
+		return v, fmt.Errorf("more than %d values", r.maxValues)
 	}
 	if depth > MaxDepth {
 		return v, fmt.Errorf("more than %d values in each other", MaxDepth)
@@ -68,9 +80,7 @@ func (r *reader) value(depth int) (v Value, err error) {
 	case '{':
 		return r.container(Object, '}', depth)
 	case '"':
-		v.Kind = Text
-		v.Text, err = r.quoted()
-		return v, err
+		return Value{Kind: Text, Text: r.quoted()}, nil
 	case 'n':
 		v.Kind = Null
 	case 't', 'f':
@@ -86,21 +96,21 @@ func (r *reader) value(depth int) (v Value, err error) {
 	return v, nil
 }
 
-func (r *reader) quoted() (string, error) {
-	start, escaped := r.pos, false
-	for r.pos++; r.text[r.pos] != '"'; r.pos++ {
+// quoted reads a text. What is no valid character becomes U+FFFD.
+func (r *reader) quoted() string {
+	start := r.pos
+	r.pos += 2 + strings.IndexByte(r.text[start+1:], '"')
+	if text := r.text[start+1 : r.pos-1]; !strings.Contains(text, `\`) && utf8.ValidString(text) {
+		return text
+	}
+	for r.pos = start + 1; r.text[r.pos] != '"'; r.pos++ {
 		if r.text[r.pos] == '\\' {
-			escaped = true
 			r.pos++
 		}
 	}
 	r.pos++
-	if text := r.text[start+1 : r.pos-1]; !escaped && utf8.ValidString(text) {
-		return text, nil
-	}
-	var text string
-	err := json.Unmarshal([]byte(r.text[start:r.pos]), &text)
-	return text, err
+	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the error reports such characters
+	return string(text)
 }
 
 func (r *reader) container(kind Kind, end byte, depth int) (Value, error) {
@@ -108,11 +118,7 @@ func (r *reader) container(kind Kind, end byte, depth int) (Value, error) {
 	firstItem, firstKey := len(r.items), len(r.keys)
 	for r.pos++; r.next() != end; {
 		if kind == Object {
-			key, err := r.quoted()
-			if err != nil {
-				return v, err
-			}
-			r.keys = append(r.keys, key)
+			r.keys = append(r.keys, r.quoted())
 		}
 		item, err := r.value(depth + 1)
 		if err != nil {

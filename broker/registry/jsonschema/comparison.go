@@ -26,7 +26,7 @@ type comparison struct {
 const maxParts = 50
 
 // stepsPerPair makes a pair of schemas count more than a pair of names, because it has many conditions.
-const stepsPerPair = 5
+const stepsPerPair = 8
 
 // anything is the schema that accepts every value, where a node is needed.
 var anything = &node{types: allTypes}

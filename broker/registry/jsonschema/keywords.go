@@ -233,7 +233,9 @@ func (k *keywords) readStructure(n *node) {
 		n.required = k.texts("required")
 	}
 	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")
-	n.propertyNames, n.patternNames = slices.Sorted(maps.Keys(n.properties)), slices.Sorted(maps.Keys(n.patterns))
+	if n.properties != nil || n.patterns != nil {
+		n.propertyNames, n.patternNames = slices.Sorted(maps.Keys(n.properties)), slices.Sorted(maps.Keys(n.patterns))
+	}
 	n.additional, n.names = k.schema("additionalProperties"), k.schema("propertyNames")
 
 	for _, keyword := range otherKeywords {

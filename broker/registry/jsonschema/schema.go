@@ -75,6 +75,9 @@ type node struct {
 var otherKeywords = []string{"if", "then", "else", "contains", "minContains", "maxContains", "dependencies", "dependentRequired", "dependentSchemas",
 	"unevaluatedItems", "unevaluatedProperties"}
 
+// maxNodes limits the schemas in a schema and in those that it refers to.
+const maxNodes = 6000
+
 // maxURIBytes limits an address in a schema. Addresses are relative to those around them, so each could be long although
 // the schema is not.
 const maxURIBytes = 1000
@@ -123,7 +126,8 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 }
 
 func parse(text string, imports []document.Import, forData bool) (*Schema, error) {
-	v, err := document.Parse(text)
+	var documents document.Parser
+	v, err := documents.Parse(text)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +139,7 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 		}
 	}
 	for _, i := range imports {
-		imported, err := document.Parse(i.Text)
+		imported, err := documents.Parse(i.Text)
 		if err != nil {
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
@@ -264,6 +268,9 @@ func (p *parser) find(from *base, reference string) (l location, known bool, err
 func (p *parser) parse(l location) (*node, error) {
 	if n := p.nodes[l.v]; n != nil {
 		return n, nil
+	}
+	if len(p.nodes) == maxNodes {
+		return nil, fmt.Errorf("the schema has more than %d schemas in it", maxNodes)
 	}
 	n := &node{types: allTypes}
 	p.nodes[l.v] = n

@@ -14,7 +14,7 @@ import (
 // Bounds of one validation. Alternatives can make the work grow exponentially, and libraries cannot be stopped.
 const (
 	valueSteps      = 16 // to check one value with one schema; a step is about one state of a pattern for one character
-	maxDataSteps    = 5 * valueSteps * document.MaxValues
+	maxDataSteps    = 5 * valueSteps * document.MaxDataValues
 	maxNesting      = 5 * document.MaxDepth
 	maxDataPatterns = 200
 )

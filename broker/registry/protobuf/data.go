@@ -137,7 +137,7 @@ func isSmall(v *document.Value, depth, times int, steps *int) bool {
 			return false
 		}
 	}
-	return *steps <= document.MaxValues && depth <= 2*maxDepth
+	return *steps <= document.MaxDataValues && depth <= 2*maxDepth
 }
 
 // walk finds out what a message would cost before the library reads it. Two bytes of data can be a message, whose JSON
@@ -149,7 +149,7 @@ type walk struct {
 }
 
 func (w *walk) spend(steps, bytes int) error {
-	if w.steps, w.bytes = w.steps+steps, w.bytes+bytes; w.steps > document.MaxValues || w.bytes > w.maxBytes {
+	if w.steps, w.bytes = w.steps+steps, w.bytes+bytes; w.steps > document.MaxDataValues || w.bytes > w.maxBytes {
 		return document.ErrDataTooLarge
 	}
 	return nil

@@ -9,18 +9,40 @@ import (
 
 const (
 	maxDepth      = 64     // of brackets in each other, and of messages in a FileDescriptorProto
-	maxStatements = 10_000 // fields, enum values and others; the largest .proto files that are in use have some thousand
+	maxStatements = 10_000 // names: of fields, enum values and others
+	// maxTokens limits a file and those that it imports together. The compiler takes some microseconds for each word or sign,
+	// and a plain field has five.
+	maxTokens = 12_000
+	// descriptorBytes is how many bytes of a FileDescriptorProto count as a token.
+	descriptorBytes = 6
 	// maxFullNames limits the length of all full names together. Each field and each enum value gets one, with the names of
 	// the messages around it, so they can be much longer than the schema.
 	maxFullNames = 4 << 20
 )
 
-// checkText bounds the nesting and the number of statements in a .proto file. It steps over comments and texts. The value of
-// an option can have messages in it, each of which takes some kilobytes of memory and need not have a separator.
-func checkText(text string) error {
-	depth, statements, messages := 0, 0, 0
+// budget counts the tokens of the files of one schema.
+type budget struct{ tokens int }
+
+var errTooLong = fmt.Errorf("with its imports the schema has more than %d words and signs", maxTokens)
+
+func (b *budget) spend(tokens int) error {
+	if b.tokens += tokens; b.tokens > maxTokens {
+		return errTooLong
+	}
+	return nil
+}
+
+func isWord(c byte) bool {
+	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+// checkText bounds the nesting and the tokens of a .proto file. Options and maps count more, and comments less.
+func (b *budget) checkText(text string) error {
+	depth, tokens, comments := 0, 0, 0
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; c {
+		case ' ', '\t', '\r', '\n':
+			continue
 		case '"', '\'':
 			for i++; i < len(text) && text[i] != c && text[i] != '\n'; i++ {
 				if text[i] == '\\' {
@@ -29,24 +51,27 @@ func checkText(text string) error {
 			}
 		case '/':
 			i = afterComment(text, i)
+			comments++
+			continue
 		case '{', '[', '(', '<':
 			if depth++; depth > maxDepth {
 				return fmt.Errorf("more than %d brackets in each other", maxDepth)
 			}
-			if c == '{' || c == '<' {
-				if messages++; messages > maxStatements {
-					return errTooMany
-				}
+			if c == '<' {
+				tokens += 12
+			} else if c != '(' {
+				tokens += 3
 			}
 		case '}', ']', ')', '>':
 			depth--
-		case ';', ',', '=', ':':
-			if statements++; statements > 4*maxStatements {
-				return errTooMany
+		default:
+			for isWord(c) && i+1 < len(text) && isWord(text[i+1]) {
+				i++
 			}
 		}
+		tokens++
 	}
-	return nil
+	return b.spend(tokens + comments/4 + len(text)/128)
 }
 
 // afterComment returns the last place of the comment that begins at i; i if there is none.
@@ -54,9 +79,9 @@ func afterComment(text string, i int) int {
 	if i+1 == len(text) || text[i+1] != '/' && text[i+1] != '*' {
 		return i
 	}
-	block := text[i+1] == '*'
+	block, inside := text[i+1] == '*', i+2
 	for i += 2; i < len(text); i++ {
-		if !block && text[i] == '\n' || block && text[i] == '/' && text[i-1] == '*' {
+		if !block && text[i] == '\n' || block && text[i] == '/' && text[i-1] == '*' && i > inside {
 			return i
 		}
 	}

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -86,6 +87,9 @@ func TestSerializedFormIsTheSameSchema(t *testing.T) {
 		t.Errorf("%v: without JSON names %s became %s", err, serialized, text)
 	}
 	form, err := Form(order)
+	if form != mustParse(t, order, price).Form() {
+		t.Error("a schema has another form than its text")
+	}
 	if other, err2 := Form(strings.ReplaceAll(order, "// a comment", "/* another */ ")); err != nil || err2 != nil || form == "" || form != other {
 		t.Errorf("%q, %v and %q, %v", form, err, other, err2)
 	}
@@ -115,7 +119,7 @@ func TestWorkIsBounded(t *testing.T) {
 		"depth":      strings.Repeat("message M {", maxDepth+1) + strings.Repeat("}", maxDepth+1),
 		"fields":     `syntax = "proto3"; message M {` + fields(maxStatements+1) + `}`,
 		"statements": strings.Repeat(";", 4*maxStatements+1),
-		"names":      `syntax = "proto3"; package ` + long + `; message M {` + fields(2500) + `}`,
+		"names":      `syntax = "proto3"; package ` + long + long + `; message M {` + fields(1250) + `}`,
 	} {
 		if _, err := Parse(text); err == nil {
 			t.Errorf("%s: there is no bound", name)
@@ -123,12 +127,17 @@ func TestWorkIsBounded(t *testing.T) {
 			t.Errorf("%s: a message of %d bytes", name, len(err.Error()))
 		}
 	}
-	for name, text := range map[string]string{"messages": "x{}", "messages in angle brackets": "x<>", "fields": "x:1 x:1 x:1 x:1 "} { // in the value of an option
-		if checkText(strings.Repeat(text, maxStatements)) != nil || checkText(strings.Repeat(text, maxStatements+1)) != errTooMany {
-			t.Errorf("%s: the bound is not %d", name, maxStatements)
-		}
+	half := `syntax = "proto3"; message M {` + fields(maxTokens/9) + `}`
+	if mustParse(t, half).Form() == "" {
+		t.Error("a schema has no form")
 	}
-	if err := checkText(`message M { string a = 1 [(b) = "{{{", (c) = '\'{{' ]; } /* {{{ */ // {{{`); err != nil {
+	if _, err := Parse(half, document.Import{Name: "other.proto", Text: half}); !errors.Is(err, errTooLong) {
+		t.Errorf("imports do not count: %v", err)
+	}
+	if b := new(budget); b.checkText(`/*/ a b c */ d`) != nil || b.tokens != 1 {
+		t.Errorf("%d tokens after a comment that begins with a slash", b.tokens)
+	}
+	if err := new(budget).checkText(`message M { string a = 1 [(b) = "{{{", (c) = '\'{{' ]; } /* {{{ */ // {{{`); err != nil {
 		t.Error(err)
 	}
 }

@@ -24,6 +24,7 @@ type Schema struct {
 	file *descriptorpb.FileDescriptorProto // with the full names of all types
 
 	linked linker.File
+	form   string
 }
 
 // fileName is the name of a schema itself, for messages. No import has it.
@@ -36,12 +37,17 @@ const compileTime = 5 * time.Second
 // Protocol Buffers (google/protobuf/…) are always there.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
 	files := map[string]protocompile.SearchResult{}
+	var b budget
 	for _, i := range append(imports, document.Import{Name: fileName, Text: text}) {
-		found, err := read(i.Name, i.Text)
+		found, err := b.read(i.Name, i.Text)
 		if err != nil {
 			return nil, err
 		}
 		files[i.Name] = found
+	}
+	form, err := formOf(files[fileName]) // before it is linked
+	if err != nil {
+		return nil, err
 	}
 	c := protocompile.Compiler{MaxParallelism: 1, Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
 		if found, ok := files[path]; ok {
@@ -59,17 +65,17 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	if !ok {
 		return nil, errors.New("the schema is not linked")
 	}
-	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result}, nil
+	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result, form}, nil
 }
 
 // read reads one file without those that it imports.
-func read(name, text string) (found protocompile.SearchResult, err error) {
-	file, serialized, err := decode(name, text)
+func (b *budget) read(name, text string) (found protocompile.SearchResult, err error) {
+	file, serialized, err := b.decode(name, text)
 	if err != nil {
 		return found, err
 	}
 	if file == nil {
-		if err := checkText(text); err != nil {
+		if err := b.checkText(text); err != nil {
 			return found, fmt.Errorf("%.200s: %w", name, err)
 		}
 		handler := reporter.NewHandler(nil)
@@ -93,13 +99,16 @@ func read(name, text string) (found protocompile.SearchResult, err error) {
 
 // decode returns a file that is in base64. It returns nil for the text of a .proto file, in which there is always a
 // character that base64 does not have.
-func decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
+func (b *budget) decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
 	if len(text) > document.MaxTextBytes {
 		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
 	}
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(data) == 0 {
 		return nil, false, nil
+	}
+	if err := b.spend(len(data) / descriptorBytes); err != nil {
+		return nil, true, err
 	}
 	file = new(descriptorpb.FileDescriptorProto)
 	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(data, file); err != nil {
@@ -149,10 +158,17 @@ func (s *Schema) Serialized() (string, error) {
 
 // Form returns a text that schemas share which differ only in white space and comments. It does not need the imports.
 func Form(text string) (string, error) {
-	found, err := read(fileName, text)
+	found, err := new(budget).read(fileName, text)
 	if err != nil {
 		return "", err
 	}
+	return formOf(found)
+}
+
+// Form returns what the function Form returns for the schema's text.
+func (s *Schema) Form() string { return s.form }
+
+func formOf(found protocompile.SearchResult) (string, error) {
 	file := found.Proto
 	if file == nil {
 		file = found.ParseResult.FileDescriptorProto()

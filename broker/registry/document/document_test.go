@@ -1,0 +1,39 @@
+package document
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// Package encoding/json is the judge of what a text means, and of how it is written.
+func FuzzParse(f *testing.F) {
+	for _, text := range []string{``, ` 1.5e3 `, `{"a":[true,null,{}],"b\"":"\\"}`, `[1,]`, `"\u0000\b\f\n\r\t<é\u2028\ufffd\ud83d\ude00\ud800x` + "\xff\x7f\"", `[] []`} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var ours, theirs bytes.Buffer
+		AppendText(&ours, text)
+		e := json.NewEncoder(&theirs)
+		e.SetEscapeHTML(false)
+		if e.Encode(text); ours.String()+"\n" != theirs.String() {
+			t.Errorf("written as %s, want %s", &ours, &theirs)
+		}
+		v, err := Parse(text)
+		if err != nil {
+			return
+		}
+		decode := func(text string) (v any) {
+			d := json.NewDecoder(strings.NewReader(text))
+			if d.UseNumber(); !json.Valid([]byte(text)) || d.Decode(&v) != nil {
+				t.Fatalf("%q is not JSON", text)
+			}
+			return v
+		}
+		if again := v.Compact(false); !reflect.DeepEqual(decode(again), decode(text)) {
+			t.Errorf("%q is read as %q", text, again)
+		}
+	})
+}
