@@ -58,9 +58,13 @@ func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	config = config.Clone()
 	config.NextProtos, config.GetConfigForClient = h.config.NextProtos, nil
 	verify := config.VerifyConnection
-	config.VerifyConnection = func(state tls.ConnectionState) error { // what is left to do after it costs little
-		c.computes = false
-		c.give()
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		// In TLS 1.3 what is left to do costs little. Earlier versions have yet to compute the key exchange.
+		if state.Version >= tls.VersionTLS13 {
+			c.finish()
+		} else {
+			c.lastStep = true
+		}
 		if verify != nil {
 			return verify(state)
 		}
@@ -78,6 +82,7 @@ type handshakeConn struct {
 	turns    *auth.Turns
 	from     auth.Origin
 	computes bool        // used by the goroutine of the handshake, and then by that of the reader
+	lastStep bool        // the next write ends the handshake; like computes
 	hasTurn  atomic.Bool // any goroutine may close the connection
 }
 
@@ -90,6 +95,20 @@ func (c *handshakeConn) give() {
 	if c.hasTurn.Swap(false) {
 		c.turns.Give()
 	}
+}
+
+// finish ends the part of the handshake that needs turns.
+func (c *handshakeConn) finish() {
+	c.computes, c.lastStep = false, false
+	c.give()
+}
+
+// Write implements net.Conn.
+func (c *handshakeConn) Write(b []byte) (int, error) {
+	if c.lastStep {
+		c.finish()
+	}
+	return c.Conn.Write(b)
 }
 
 // Read implements net.Conn.

@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -132,5 +135,61 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		if taken := h.turns.Taken(); taken != 0 {
 			t.Errorf("%s: %d turns got lost", name, taken)
 		}
+	}
+}
+
+// watchedKey calls a function whenever it decrypts.
+type watchedKey struct {
+	*rsa.PrivateKey
+	decrypts func()
+}
+
+func (k watchedKey) Decrypt(random io.Reader, text []byte, opts crypto.DecrypterOpts) ([]byte, error) {
+	k.decrypts()
+	return k.PrivateKey.Decrypt(random, text, opts)
+}
+
+// In TLS 1.2 the key exchange comes after the check of the client's certificate. With RSA it is all the costly work.
+func TestKeyExchangeOfTLS12HasATurn(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certificate, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	var h *handshakes
+	during := -1
+	suites := []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}
+	h = newHandshakes(&tls.Config{CipherSuites: suites, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate},
+		PrivateKey: watchedKey{key, func() { during = h.turns.Taken() }}}}}, "HTTPS")
+	sent := make(chan error, 1)
+	go func() {
+		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: suites})
+		if err == nil {
+			defer c.Close()
+			_, err = c.Write([]byte("x"))
+		}
+		sent <- err
+	}()
+	c, err := h.listener(l).Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if after := h.turns.Taken(); during != 1 || after != 0 {
+		t.Errorf("%d turns are taken during the key exchange, and %d after the handshake", during, after)
+	}
+	if err := <-sent; err != nil {
+		t.Error(err)
 	}
 }
