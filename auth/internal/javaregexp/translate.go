@@ -33,6 +33,11 @@ func translate(pattern string) (out string, folds bool, refused string) {
 			case c == 'x' || c == 'p' || c == 'P' || c >= utf8.RuneSelf:
 				foldsOtherwise = true
 			}
+			if class, length := posixClass(rest, inClass); length > 0 {
+				b.WriteString(class)
+				size = length
+				continue
+			}
 		case inClass && strings.HasPrefix(rest, "&&"):
 			return "", false, "the intersection && of character classes is not supported"
 		case inClass && rest[0] == '[':
@@ -62,6 +67,22 @@ func translate(pattern string) (out string, folds bool, refused string) {
 		return "", false, notFolded
 	}
 	return b.String(), folds, ""
+}
+
+// posixClass translates the POSIX class with which s begins, and returns its length in s; 0 if there is none. In Java
+// these three are of ASCII, and in RE2 they are categories of Unicode. RE2 refuses the names of the others.
+func posixClass(s string, inClass bool) (class string, length int) {
+	for _, name := range []string{"Digit", "Punct", "Cntrl"} {
+		for escape, open := range map[string]string{`\p{`: "[:", `\P{`: "[:^"} {
+			if written := escape + name + "}"; strings.HasPrefix(s, written) {
+				if class = open + strings.ToLower(name) + ":]"; !inClass {
+					class = "[" + class + "]"
+				}
+				return class, len(written)
+			}
+		}
+	}
+	return "", 0
 }
 
 // flagsLength is the length of what stands between (? and the : or ) behind flags.
