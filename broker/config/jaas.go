@@ -130,7 +130,7 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 	case p.token.kind != jaasWord && p.token.kind != jaasQuoted:
 		return JAASEntry{}, p.fail("expected a control flag behind the login module")
 	case e.Flag != "required" && e.Flag != "requisite" && e.Flag != "sufficient" && e.Flag != "optional":
-		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional behind " + e.Module)
+		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional behind the login module") // that word may be of a password
 	}
 	p.next()
 	for !p.is(';') {
