@@ -21,7 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/pattern"
 	"github.com/barnabas-broker/barnabas/broker/places"
 )
 
@@ -32,6 +34,10 @@ const (
 	maxInstances = 64
 	// Each instance holds at most so many bytes that nobody has asked for yet, or one larger batch.
 	fetchBytes = 1 << 20
+	// An instance needs no right, so what it keeps of requests is bounded.
+	maxNameBytes  = 1000
+	maxTopics     = 1000
+	maxPartitions = 10_000
 
 	defaultPollTime = time.Second
 	maxPollBytes    = 4 << 20
@@ -45,7 +51,11 @@ type consumers struct {
 	closed bool
 }
 
-type instanceKey struct{ group, name string }
+// instanceKey has the principal, so that a user can neither take nor find the names of another one.
+type instanceKey struct {
+	principal   auth.Principal
+	group, name string
+}
 
 // instance is a consumer of a group that reads by HTTP. It belongs to the principal that has made it.
 type instance struct {
@@ -59,6 +69,7 @@ type instance struct {
 
 	mu       sync.Mutex  // held during a request
 	client   *kgo.Client // nil without a subscription or an assignment
+	host     netip.Addr  // whose rights client has
 	topics   []string    // subscribed
 	pattern  string      // likewise
 	assigned []topicPartition
@@ -92,7 +103,10 @@ func (c *call) createConsumer() (any, error) {
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	i := &instance{instanceKey: instanceKey{c.PathValue("group"), req.Name}, owner: identityOf(c.who), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
+	if len(req.Name) > maxNameBytes {
+		return nil, errorf(codeUnprocessable, "The name has more than %d bytes", maxNameBytes)
+	}
+	i := &instance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: identityOf(c.who), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
 	if i.name == "" {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
@@ -210,9 +224,9 @@ func (i *instance) stop() {
 func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) {
 	all := &c.h.consumers
 	all.mu.Lock()
-	i := all.of[instanceKey{c.PathValue("group"), c.PathValue("instance")}]
+	i := all.of[instanceKey{c.who.Principal, c.PathValue("group"), c.PathValue("instance")}]
 	all.mu.Unlock()
-	if i == nil || i.owner.principal != c.who.Principal {
+	if i == nil {
 		return answer, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
 	i.expiry.Reset(idleInstance + patience)
@@ -222,7 +236,19 @@ func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) 
 		return answer, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
 	defer i.expiry.Reset(idleInstance)
+	if err := i.checkHost(c, acl.Group(i.group)); err != nil {
+		return answer, err
+	}
 	return f(i)
+}
+
+// checkHost returns an error if the instance's client has the rights of another address than the caller's, and the caller
+// may not read a resource. ACLs can name addresses. The caller holds i.mu.
+func (i *instance) checkHost(c *call, resource acl.Resource) error {
+	if i.client == nil || i.host == c.who.Host || c.who.May(acl.Read, resource) {
+		return nil
+	}
+	return errorf(codeForbidden, "The user may not use this instance from this address")
 }
 
 func (c *call) deleteConsumer() (any, error) {
@@ -236,12 +262,14 @@ func (c *call) deleteConsumer() (any, error) {
 // start gives the instance a new client. The caller holds i.mu.
 func (i *instance) start(c *call, opts ...kgo.Opt) error {
 	i.stop()
+	bounded := new(decompressor)
+	opts = append(opts, kgo.WithDecompressor(bounded), kgo.WithHooks(bounded))
 	client, err := kgo.NewClient(c.h.options(c.who, append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.ConsumeResetOffset(i.reset),
 		kgo.FetchMaxWait(500*time.Millisecond))...)...)
 	if err != nil {
 		return err
 	}
-	i.client, i.consumed = client, kadm.Offsets{}
+	i.client, i.host, i.consumed = client, c.who.Host, kadm.Offsets{}
 	return nil
 }
 
@@ -257,6 +285,12 @@ func (c *call) subscribe() (any, error) {
 	}
 	if (len(req.Topics) == 0) == (req.Pattern == "") {
 		return nil, errorf(codeUnprocessable, "A subscription has either topics or a topic_pattern")
+	}
+	if len(req.Topics) > maxTopics {
+		return nil, errorf(codeUnprocessable, "A subscription has at most %d topics", maxTopics)
+	}
+	if _, err := pattern.Compile(req.Pattern); err != nil {
+		return nil, errorf(codeUnprocessable, "The topic_pattern cannot be used: %.1000v", err)
 	}
 	return with(c, func(i *instance) (any, error) {
 		if len(i.assigned) > 0 {
@@ -299,6 +333,13 @@ func (c *call) assign() (any, error) {
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
+	}
+	topics := map[string]bool{}
+	for _, p := range req.Partitions {
+		topics[p.Topic] = true
+	}
+	if len(req.Partitions) > maxPartitions || len(topics) > maxTopics {
+		return nil, errorf(codeUnprocessable, "An assignment has at most %d partitions of %d topics", maxPartitions, maxTopics)
 	}
 	return with(c, func(i *instance) (any, error) {
 		if len(i.topics) > 0 || i.pattern != "" {
@@ -494,7 +535,11 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 	fetches := i.client.PollRecords(ctx, 10_000)
 	i.pending = fetches.Records()
 	for _, f := range fetches.Errors() {
-		if !errors.Is(f.Err, context.DeadlineExceeded) && !errors.Is(f.Err, context.Canceled) && len(i.pending) == 0 {
+		switch {
+		case len(i.pending) > 0, errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
+		case errors.Is(f.Err, errLargeBatch):
+			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or go on behind them", f.Topic, f.Partition, errLargeBatch)
+		default:
 			return f.Err
 		}
 	}
@@ -510,6 +555,9 @@ func (i *instance) answer(c *call, most int) (any, error) {
 	for _, r := range i.pending {
 		if size+len(r.Key)+len(r.Value) > most && len(out) > 0 {
 			break
+		}
+		if err := i.checkHost(c, acl.Topic(r.Topic)); err != nil {
+			return nil, err
 		}
 		key, keyErr := i.format.encode(r.Key, schemas)
 		value, err := i.format.encode(r.Value, schemas)

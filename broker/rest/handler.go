@@ -26,6 +26,8 @@ const (
 	patience = 25 * time.Second
 	// maxBodyBytes bounds a request. The server bounds how many requests a network has at a time.
 	maxBodyBytes = 8 << 20
+	// maxListBytes bounds a request without records. Its lists take far more memory than their text.
+	maxListBytes = 1 << 20
 )
 
 // Options of a Handler. All are required.
@@ -241,7 +243,7 @@ type created struct{ body any }
 
 // decode reads the body as JSON.
 func (c *call) decode(into any) error {
-	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxBodyBytes))
+	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxListBytes))
 	d.UseNumber()
 	if err := d.Decode(into); !errors.Is(err, io.EOF) {
 		return bodyError(err)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/registry/serde"
 )
 
@@ -76,7 +78,9 @@ func (c *call) produce() (any, error) {
 		return nil, err
 	}
 	defer done()
-	if highest >= 0 {
+	// The client keeps every name that it has produced to, and asks for all of them again and again. So it gets only those
+	// of topics that exist.
+	if highest >= 0 || !c.awaitTopic() {
 		t, err := c.topicDetail(client)
 		if err != nil {
 			return nil, err
@@ -108,6 +112,23 @@ func (c *call) produce() (any, error) {
 		ValueSchema *int      `json:"value_schema_id"`
 		Offsets     []written `json:"offsets"`
 	}{keys.schemaID(), values.schemaID(), results}, nil
+}
+
+// newTopicWait is how long this broker may take to learn of a topic that was created by way of another one.
+const newTopicWait = 500 * time.Millisecond
+
+// awaitTopic reports whether the caller may describe the topic of the path, and this broker knows it within newTopicWait.
+func (c *call) awaitTopic() bool {
+	name := c.PathValue("topic")
+	if !c.who.Sees(acl.Describe, acl.Topic(name)) {
+		return false
+	}
+	for began := time.Now(); c.who.Context.Image().Topic(name) == nil; time.Sleep(newTopicWait / 20) {
+		if time.Since(began) > newTopicWait {
+			return false
+		}
+	}
+	return true
 }
 
 // part converts the keys or the values of a request of v2.
@@ -171,10 +192,26 @@ func parsePartition(text string) (int32, error) {
 // recordV3 is a record of a request of v3, which is a stream of them.
 type recordV3 struct {
 	Partition *int32     `json:"partition_id"`
-	Headers   []headerV3 `json:"headers"`
+	Headers   headersV3  `json:"headers"`
 	Key       *dataV3    `json:"key"`
 	Value     *dataV3    `json:"value"`
 	Timestamp *time.Time `json:"timestamp"`
+}
+
+// maxHeaders bounds the headers of a record. An empty one has three bytes in the request, and takes about eighty.
+const maxHeaders = 1000
+
+type headersV3 []headerV3
+
+// UnmarshalJSON implements [json.Unmarshaler]. It counts the headers before it decodes them.
+func (h *headersV3) UnmarshalJSON(b []byte) error {
+	var counted []struct{}
+	if json.Unmarshal(b, &counted); len(counted) > maxHeaders {
+		return fmt.Errorf("it has more than %d headers", maxHeaders)
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields() // as in the rest of the record
+	return d.Decode((*[]headerV3)(h))
 }
 
 type headerV3 struct {
