@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp/syntax"
 	"strconv"
 	"unicode/utf8"
 
@@ -17,6 +18,9 @@ const (
 	maxDataSteps    = 5 * valueSteps * document.MaxDataValues
 	maxNesting      = 5 * document.MaxDepth
 	maxDataPatterns = 200
+	// maxKeptStates bounds the patterns that are kept for the next validation. A server keeps many validators, and a pattern
+	// of some bytes can have thousands of states.
+	maxKeptStates = 2000
 )
 
 // Validator checks documents with a schema. It takes "format" for an annotation, and compares numbers as float64. It is for one
@@ -24,6 +28,7 @@ const (
 type Validator struct {
 	root     *node
 	patterns map[string]*pattern.Matcher
+	states   int   // of patterns
 	steps    int   // that are left
 	fatal    error // ends the validation, whatever alternatives there are
 }
@@ -80,6 +85,10 @@ func NewValidator(text string, imports ...document.Import) (*Validator, error) {
 func (c *Validator) Validate(v *document.Value) error {
 	c.steps, c.fatal = maxDataSteps, nil
 	err := c.check(c.root, v, 0)
+	if c.states > maxKeptStates {
+		clear(c.patterns)
+		c.states = 0
+	}
 	if !c.spend(0) {
 		return c.fatal
 	}
@@ -236,15 +245,29 @@ func (c *Validator) matches(expression, text string) bool {
 			c.fatal = errors.New("the schema has too many patterns to check data with it")
 			return false
 		}
-		p, err := pattern.Compile("(?s:.*)(?:" + expression + ")(?s:.*)")
+		whole := "(?s:.*)(?:" + expression + ")(?s:.*)"
+		p, err := pattern.Compile(whole)
 		if err != nil {
 			c.fatal = fmt.Errorf("data cannot be checked with the pattern %.100q: %.200s", expression, err)
 			return false
 		}
 		m = p.NewMatcher()
 		c.patterns[expression] = m
+		states := statesOf(whole)
+		c.states += states
+		c.spend(valueSteps * states)
 	}
 	return m.Match(text, &c.steps)
+}
+
+// statesOf returns the size of an expression that pattern.Compile has accepted. Ten characters of a class count as one state.
+func statesOf(expression string) (states int) {
+	parsed, _ := syntax.Parse(expression, syntax.Perl)
+	prog, _ := syntax.Compile(parsed.Simplify())
+	for i := range prog.Inst {
+		states += 1 + len(prog.Inst[i].Rune)/10
+	}
+	return states
 }
 
 func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
