@@ -53,13 +53,18 @@ func (v *visit) serveChange(c *change) error {
 	return v.show("change", c.Title, c.Section, c)
 }
 
-// commandFor is commandLine for a command with one argument. Clients choose names, and one that begins with a hyphen must not
-// become an option.
+// commandFor is commandWith for a command with one argument.
 func commandFor(command, name string, options ...string) string {
-	if strings.HasPrefix(name, "-") {
-		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--", name})...)
+	return commandWith(command, []string{name}, options...)
+}
+
+// commandWith is commandLine for a command with arguments. Clients choose names, and links fill in forms, so an argument that
+// begins with a hyphen must not become an option.
+func commandWith(command string, arguments []string, options ...string) string {
+	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
+		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--"}, arguments)...)
 	}
-	return commandLine(slices.Concat(strings.Fields(command), []string{name}, options)...)
+	return commandLine(slices.Concat(strings.Fields(command), arguments, options)...)
 }
 
 // entries returns the lines of a field that are not empty, without spaces around them.

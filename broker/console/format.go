@@ -20,6 +20,8 @@ var functions = template.FuncMap{
 	"plural":  plural,
 	"ids":     idsText,
 	"visible": visible,
+
+	"commandFor": commandFor,
 	"topicPath": func(topic string, more ...any) string {
 		path := "/topics/" + url.PathEscape(topic)
 		for _, m := range more {

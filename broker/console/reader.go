@@ -68,7 +68,7 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	resp, err := ask[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
 	if interbroker.IsTooLarge(err) {
 		return nil, fmt.Errorf("the records from offset %d on were written together and have more than %s, which is too much for this page; %s prints them",
-			from, sizeText(MaxResponseBytes), commandLine("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
+			from, sizeText(MaxResponseBytes), commandFor("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
 	}
 	if err != nil {
 		return nil, err

@@ -396,7 +396,7 @@ func (v *visit) record() error {
 	if err != nil {
 		return err
 	}
-	p.Command = commandLine("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
+	p.Command = commandFor("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
 	return v.show("record", fmt.Sprintf("%s-%d @ %d", p.Topic, p.Partition, p.Offset), "topics", p)
 }
 

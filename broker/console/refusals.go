@@ -184,10 +184,10 @@ func (v *visit) decide(p *explainPage) error {
 	if a.Resource.Type == acl.ClusterResource {
 		resource = "cluster"
 	}
-	words := []string{"acl", "explain", a.Principal.String(), a.Operation.Name(), resource}
+	var words []string
 	if p.Host != "" {
 		words = append(words, "--host", p.Host)
 	}
-	p.Command = commandLine(words...)
+	p.Command = commandWith("acl explain", []string{a.Principal.String(), a.Operation.Name(), resource}, words...)
 	return nil
 }

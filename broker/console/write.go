@@ -39,11 +39,10 @@ func (v *visit) writePage() (*writePage, *topicParts, error) {
 	}
 	p := &writePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.value("partition"), Key: v.r.FormValue("key"),
 		Value: lines(v.r.FormValue("value")), Headers: lines(v.r.FormValue("headers")), Delete: v.value("delete") != ""}
-	words := []string{"produce", t.name}
+	arguments := []string{t.name, p.Value}
+	var words []string
 	if p.Delete {
-		words = append(words, "--null", "NULL", "NULL")
-	} else {
-		words = append(words, p.Value)
+		arguments[1], words = "NULL", []string{"--null", "NULL"}
 	}
 	if p.Key != "" {
 		words = append(words, "-K", p.Key)
@@ -56,7 +55,7 @@ func (v *visit) writePage() (*writePage, *topicParts, error) {
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
 	}
-	p.Command = commandLine(words...)
+	p.Command = commandWith("produce", arguments, words...)
 	return p, t, nil
 }
 
