@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/deploy/archive"
 )
 
 // component is a part of a program in CycloneDX's form.
@@ -47,7 +49,7 @@ func writeSBOM(program, version, path string) error {
 	type metadata struct {
 		Component component `json:"component"`
 	}
-	return writeFile(path, func(w io.Writer) error {
+	return archive.WriteFile(path, func(w io.Writer) error {
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
