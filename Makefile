@@ -55,7 +55,7 @@ allocations: ## what must allocate nothing, without the race detector, under whi
 fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS names families
 	./tests/fuzz.sh $(or $(FUZZTIME),10) $(FUZZFLAGS)
 
-.PHONY: packages image release manifests deploy-test
+.PHONY: packages image release wheel npm jar manifests deploy-test
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 	cd deploy && $(GO) run ./packages -version '$(VERSION)' -out ../dist
@@ -65,6 +65,22 @@ image: ## the container image for amd64 and arm64 in dist/, without a container 
 
 release: packages image ## all that a release page needs in dist/; RELEASE_KEY=FILE, an OpenPGP key, signs the checksums
 	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))'
+
+# The test broker for other languages (docs/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64
+# or the like. PROGRAM=FILE packs a program that is built already.
+DIST := dist
+PLATFORMS :=
+PROGRAM :=
+TEST_BROKER = cd deploy && $(GO) run ./testbroker -version '$(VERSION)' -out '$(abspath $(DIST))' -platforms '$(PLATFORMS)' -program '$(abspath $(PROGRAM))'
+
+wheel: ## the test broker as a Python wheel with a pytest fixture, in dist/python/
+	$(TEST_BROKER) python
+
+npm: ## the test broker as an npm package, in dist/npm/
+	$(TEST_BROKER) npm
+
+jar: ## the test broker as a JUnit 5 extension, in dist/maven/; needs Maven and a JDK
+	$(TEST_BROKER) maven
 
 manifests: ## deploy/kubernetes, rendered from the Helm chart
 	cd deploy/helm && $(GO) run .

@@ -226,6 +226,11 @@ planted-bugs: ## bugs planted in a copy of the code, and whether the simulation 
 newclient: ## the Java clients of Apache Kafka 4.4.0: their warnings, a change of the cluster behind them, and what their connections cost
 	go run ./tests/newclient
 
+.PHONY: test-broker-clients
+
+test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; go test runs a sample
+	go test -count=1 -v ./tests/testbroker -run PackageWith -timeout 30m -all
+
 .PHONY: memory
 
 memory: ## what each API takes of the heap for requests of up to a megabyte: 64 MB at most

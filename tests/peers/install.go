@@ -19,7 +19,6 @@ const (
 	pythonGSSAPI      = "1.12.0"
 	confluentKafka    = "2.16.2" // contains librdkafka
 	pytest            = "8.4.2"
-	junit             = "1.13.4" // of the platform: JUnit 5.13.4
 )
 
 // Jars returns the folder with Apache Kafka's broker and tools of a version, as jars.
@@ -35,9 +34,6 @@ func (c *Cache) ClientJars(version string) (string, error) {
 	}
 	return c.maven("java-client-"+version, pom, version)
 }
-
-// JUnit returns the folder with JUnit 5 and its console launcher in one jar.
-func (c *Cache) JUnit() (string, error) { return c.maven("junit-"+junit, "junit.xml", junit) }
 
 func (c *Cache) maven(name, pom, version string) (string, error) {
 	if err := c.need("java"); err != nil {
