@@ -23,6 +23,7 @@ New replicas go to the brokers that have the fewest, in different racks where th
 			f.bool(&o.allTopics, "all-topics", 0, "all topics, internal ones too")
 			f.int32(&o.replicas, "replicas", 'r', "N", "number of replicas to have")
 			f.string(&o.brokers, "brokers", 0, "1,2,3", "only these brokers may have the replicas")
+			f.notEmpty()
 			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "brokers of each partition named, in order; the first is the preferred leader")
 			f.string(&o.file, "from-file", 0, "FILE", "to what a plan in JSON says; - is standard input")
 			f.bool(&o.cancel, "cancel", 0, "stop reassignments and go back to the replicas from before; of all topics if none is named")

@@ -62,6 +62,7 @@ replacements within one run, so that records which belong together still do.
 			f.string(&fromConfig, "from-config", 0, "FILE", "properties of the client for --from; default: those of --command-config")
 			f.string(&toConfig, "to-config", 0, "FILE", "properties of the client for --to")
 			f.string(&c.since, "since", 0, "TIME", "only records from this time on (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
+			f.notEmpty()
 			f.int64(&c.max, "max", 'n', "N", "only the newest N records of each partition, at most")
 			f.strings(&masked, "mask", 0, "PART", "what must not be in the copy, such as value.email; may be repeated")
 			f.bool(&c.groups, "groups", 0, "copy the committed offsets of consumer groups too")
@@ -126,7 +127,13 @@ func (c *copying) run(patterns []string) error {
 	rows := []copiedTopic{}
 	var problem error
 	for _, name := range names {
+		before := slices.Clone(c.masks.masks)
 		row, err := c.topic(all.Topics[name], there.Topics.Has(name))
+		for i, k := range c.masks.masks {
+			if row.Records > 0 && k.found == before[i].found {
+				fmt.Fprintf(c.from.stderr, "barnabas: warning: no record of %s had %s: if it has another name there, it is in the copy\n", name, k.text)
+			}
+		}
 		rows = append(rows, row)
 		if problem = err; err != nil {
 			break

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,6 +24,7 @@ type flagDef struct {
 	value    string // placeholder of its value; "" for a switch
 	usage    string
 	global   bool
+	given    bool // parse has found it
 	set      func(string) error
 	complete string // as in command.complete
 }
@@ -44,6 +46,19 @@ func (f *flagSet) add(name string, short byte, value, usage string, set func(str
 
 // completes sets how the shell completes the value of the flag added last; see command.complete.
 func (f *flagSet) completes(what string) { f.flags[len(f.flags)-1].complete = what }
+
+// notEmpty makes the flag added last refuse an empty value, such as a shell variable that is not set. It is for flags
+// without which a command changes more, or gives more away.
+func (f *flagSet) notEmpty() {
+	d := &f.flags[len(f.flags)-1]
+	set := d.set
+	d.set = func(s string) error {
+		if len(splitList(s)) == 0 {
+			return errors.New("the value is empty")
+		}
+		return set(s)
+	}
+}
 
 func (f *flagSet) string(p *string, name string, short byte, value, usage string) {
 	f.add(name, short, value, usage, func(s string) error { *p = s; return nil })
@@ -148,6 +163,7 @@ func (f *flagSet) parse(args []string) (positional []string, err error) {
 		if d == nil {
 			return nil, fmt.Errorf("there is no flag %s%s", arg, f.nearest(arg))
 		}
+		d.given = true
 		if d.value != "" && !has {
 			if i++; i == len(args) {
 				return nil, fmt.Errorf("%s needs a value: %s", arg, d.value)

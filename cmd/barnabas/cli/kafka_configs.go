@@ -37,12 +37,14 @@ func runKafkaConfigs(e *env, args []string) error {
 	f.bool(&all, "all", 0, "include settings that have their default value")
 	f.strings(&types, "entity-type", 0, "TYPE", "topics, brokers, broker-loggers, client-metrics, groups, users, clients or ips; users and clients together")
 	f.strings(&entityNames, "entity-name", 0, "NAME", "which of them")
+	f.notEmpty()
 	f.add("entity-default", 0, "", "the default of all of them", func(string) error { entityNames = append(entityNames, ""); return nil })
 	f.string(&add, "add-config", 0, "K=V,K=[V,V]", "settings to change")
 	f.string(&addFile, "add-config-file", 0, "FILE", "a properties file of settings to change")
 	f.string(&del, "delete-config", 0, "K,K", "settings to reset to their defaults")
 	short := func(flag, kind string) {
 		f.add(flag, 0, "NAME", "short for --entity-type "+kind+" --entity-name NAME", func(s string) error { types, entityNames = append(types, kind), append(entityNames, s); return nil })
+		f.notEmpty()
 	}
 	defaults := func(flag, kind string) {
 		f.add(flag, 0, "", "short for --entity-type "+kind+" --entity-default", func(string) error { types, entityNames = append(types, kind), append(entityNames, ""); return nil })

@@ -77,6 +77,10 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 	if bools(o.list, o.describe, o.del, o.reset, o.delOffsets) != 1 {
 		return &usageError{message: "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets"}
 	}
+	if err := cmp.Or(f.exclude("all-groups", "group"), f.exclude("delete", "topic", "state", "dry-run"),
+		f.exclude("delete-offsets", "dry-run"), f.exclude("execute", "dry-run")); err != nil {
+		return err
+	}
 	if !o.list && len(o.groups) == 0 && !o.allGroups {
 		return &usageError{message: "it needs --group or --all-groups"}
 	}

@@ -141,6 +141,16 @@ func (e *env) parseTool(f *toolFlags, args []string) error {
 	return nil
 }
 
+// exclude returns an error, in Kafka's words, if the command line has an option together with one of others.
+func (f *toolFlags) exclude(name string, others ...string) error {
+	for _, other := range others {
+		if f.long(name).given && f.long(other).given {
+			return &usageError{message: fmt.Sprintf(`Option "[%s]" can't be used with option "[%s]"`, other, name)}
+		}
+	}
+	return nil
+}
+
 // nameFilter is Kafka's way to name topics in tools: a regular expression in which a
 // comma parts alternatives.
 func nameFilter(pattern string) (func(string) bool, error) {

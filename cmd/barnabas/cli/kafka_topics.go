@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,11 @@ func runKafkaTopics(e *env, args []string) error {
 	}
 	if bools(o.create, o.list, o.describe, o.alter, o.del) != 1 {
 		return &usageError{message: "Command must include exactly one action: --list, --describe, --create, --alter or --delete"}
+	}
+	if err := cmp.Or(f.exclude("alter", "config", "replication-factor"),
+		f.exclude("delete", "config", "partitions", "replication-factor", "replica-assignment", "topics-with-overrides",
+			"under-replicated-partitions", "unavailable-partitions", "under-min-isr-partitions", "at-min-isr-partitions")); err != nil {
+		return err
 	}
 	if (o.create || o.alter || o.del) && o.topic == "" {
 		return &usageError{message: "Missing required argument \"[topic]\""}

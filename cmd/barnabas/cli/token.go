@@ -106,6 +106,7 @@ It prints the token's id and HMAC: with SCRAM, the id is the user, the HMAC the 
 sasl.jaas.config. Tokens can only be made over SASL or with a client certificate, and not by a client that used a token.`,
 		flags: func(f *flagSet) {
 			f.string(&owner, "owner", 0, "PRINCIPAL", "who the token stands for, if not you")
+			f.notEmpty()
 			f.strings(&renewers, "renewer", 0, "PRINCIPAL", "who else may renew it; may be repeated")
 			f.duration(&lifetime, "max-lifetime", 0, "DURATION", "its longest life; the broker's delegation.token.max.lifetime.ms if not given")
 		},

@@ -196,6 +196,7 @@ func topicDeleteRecordsCommand() *command {
 			f.string(&o.time, "before-time", 0, "TIME", "delete records older than this time (2026-01-31T12:00:00Z, milliseconds, -24h)")
 			f.bool(&o.all, "all", 0, "delete all current records")
 			f.string(&o.partitions, "partitions", 'p', "0,3,5-7", "only in these partitions; --before-offset needs it if there are several")
+			f.notEmpty()
 		},
 		run: func(e *env, names []string) error {
 			if n := bools(o.offset >= 0, o.time != "", o.all); n != 1 {
