@@ -88,6 +88,31 @@ func TestNewPasswordEndsSessions(t *testing.T) {
 	logIn(t, b, "dora", "fifth")
 }
 
+// The users of PLAIN are in a setting, which can change while the broker runs.
+func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
+	const key, module = "listener.name.sasl_plaintext.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret"`
+	b := brokertest.Start(t, secured(key+"="+module+` user_bob="other" user_carl="third";`)...)
+	alice, bob, carl := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other"), logIn(t, b, "carl", "third")
+	admin := kadm.NewClient(client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
+	changed, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: kadm.StringPtr(module + ` user_carl="new";`)}}, b.Broker().NodeID)
+	if err != nil || changed[0].Err != nil {
+		t.Fatal(err, changed)
+	}
+	for end := time.Now().Add(time.Minute); bob.status != http.StatusUnauthorized; bob.get("/") {
+		if time.Now().After(end) {
+			t.Fatal("the session of a removed user goes on")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	carl.get("/")
+	carl.wants("a user with another password", 401)
+	alice.get("/")
+	alice.wants("a user with the same password", 200)
+	carl = logIn(t, b, "carl", "new")
+	carl.get("/")
+	carl.wants("a session with the new password", 200)
+}
+
 // After several wrong passwords a client has to wait before the next login. Other clients can still log in.
 func TestGuessingPasswordsIsSlow(t *testing.T) {
 	b := brokertest.Start(t, secured()...)

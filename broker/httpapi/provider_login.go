@@ -139,7 +139,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		site.Public(w, r, f.status, f.message)
 		return
 	}
-	s.beginSession(w, r, browser, who.Principal, who.ExpiresAt, next)
+	s.beginSession(w, r, browser, who.Principal, who.ExpiresAt, nil, next)
 }
 
 func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (*auth.Identity, error) {

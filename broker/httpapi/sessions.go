@@ -25,12 +25,13 @@ type sessionKey [32]byte
 type session struct {
 	key       sessionKey
 	principal auth.Principal
-	ends      time.Time // at the latest
-	used      time.Time // when its user last opened a page
+	ends      time.Time   // at the latest
+	used      time.Time   // when its user last opened a page
+	holds     func() bool // reports whether the credential of the login is unchanged; may be nil
 }
 
 func (s *session) isOver(now time.Time) bool {
-	return now.Sub(s.used) > sessionIdle || now.After(s.ends)
+	return now.Sub(s.used) > sessionIdle || now.After(s.ends) || s.holds != nil && !s.holds()
 }
 
 // sessions are the logins of a Site. The zero value is ready.
@@ -62,8 +63,8 @@ func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Princi
 	return found.principal, true
 }
 
-// add begins a session. expires is when the credential of the login does, or zero.
-func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Time) {
+// add begins a session. expires is when the credential of the login does, or zero. For holds see session.
+func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Time, holds func() bool) {
 	ends := now.Add(sessionLifetime)
 	if !expires.IsZero() && expires.Before(ends) {
 		ends = expires
@@ -87,7 +88,7 @@ func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Tim
 	if s.byUse.Len() >= maxSessions {
 		s.removeLocked(s.byUse.Front())
 	}
-	s.byKey[key] = s.byUse.PushBack(&session{key: key, principal: who, ends: ends, used: now})
+	s.byKey[key] = s.byUse.PushBack(&session{key: key, principal: who, ends: ends, used: now, holds: holds})
 	s.counts[who]++
 }
 

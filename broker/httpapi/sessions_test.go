@@ -23,11 +23,11 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 			t.Errorf("%s: found is %v", what, ok)
 		}
 	}
-	s.add(key(1), alice, now, time.Time{})
+	s.add(key(1), alice, now, time.Time{}, nil)
 	wants("a session", 1, now.Add(sessionIdle), true)
 	wants("a session that only scripts use", 1, now.Add(sessionIdle+1), false)
 
-	s.add(key(1), alice, now, time.Time{})
+	s.add(key(1), alice, now, time.Time{}, nil)
 	last := now
 	for at := now; at.Before(now.Add(sessionLifetime)); at = at.Add(sessionIdle - 1) {
 		if _, ok := s.find(key(1), true, at); !ok {
@@ -37,9 +37,9 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 	}
 	wants("a session that is in use for very long", 1, last.Add(sessionIdle-1), false)
 
-	s.add(key(100), bob, now, time.Time{})
+	s.add(key(100), bob, now, time.Time{}, nil)
 	for n := range maxSessionsOf + 1 {
-		s.add(key(n), alice, now, time.Time{})
+		s.add(key(n), alice, now, time.Time{}, nil)
 	}
 	wants("the oldest of too many", 0, now, false)
 	wants("the second", 1, now, true)
@@ -51,7 +51,7 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 	for n := range 2 * maxSessions {
 		var name [4]byte
 		binary.BigEndian.PutUint32(name[:], uint32(n))
-		s.add(key(1000+n), auth.User(string(name[:])), now, time.Time{})
+		s.add(key(1000+n), auth.User(string(name[:])), now, time.Time{}, nil)
 	}
 	if s.byUse.Len() != maxSessions || len(s.byKey) != maxSessions || len(s.counts) != maxSessions {
 		t.Errorf("there are %d sessions, %d keys and %d users", s.byUse.Len(), len(s.byKey), len(s.counts))

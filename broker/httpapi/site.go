@@ -235,6 +235,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	if !s.mayGuess(w, r, network, user) {
 		return
 	}
+	unchanged := s.opts.Passwords.Unchanged(user)
 	who, f := s.checkPassword(r, c, "form", user, password)
 	c.login.known = false // this connection may have other sessions, or none
 	if f == nil || f.status != http.StatusUnauthorized {
@@ -244,7 +245,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, f.status, f.message)
 		return
 	}
-	s.beginSession(w, r, before, who, time.Time{}, r.PostForm.Get("next"))
+	s.beginSession(w, r, before, who, time.Time{}, unchanged, r.PostForm.Get("next"))
 }
 
 // mayGuess counts a login that may turn out wrong. If it reports false, it has refused the request.
@@ -259,10 +260,10 @@ func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.
 }
 
 // beginSession answers a successful login. It gives the browser a new random value: the old one may have been set by another
-// client that knows it. expires is when the credential does, or zero.
-func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who auth.Principal, expires time.Time, next string) {
+// client that knows it. expires is when the credential does, or zero. For holds see session.
+func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who auth.Principal, expires time.Time, holds func() bool, next string) {
 	s.sessions.remove(before)
-	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now(), expires)
+	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now(), expires, holds)
 	http.Redirect(w, r, localPath(next), http.StatusSeeOther)
 }
 

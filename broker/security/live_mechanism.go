@@ -17,6 +17,8 @@ type liveMechanism struct {
 	listener, name string
 
 	current atomic.Pointer[auth.Mechanism]
+	// plain has the login options of current if that is PLAIN. It changes after current; see Passwords.Unchanged.
+	plain atomic.Pointer[map[string]string]
 
 	// Used at start, and afterwards only by the goroutine that applies metadata changes.
 	settings [sha256.Size]byte  // digest of the settings last tried, valid or not
@@ -35,6 +37,8 @@ func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange { return (*m.current
 // madeMechanism is a mechanism made from its settings, before it is in use.
 type madeMechanism struct {
 	auth.Mechanism
+	// plain has the login options of PLAIN, with its users; nil for other mechanisms.
+	plain map[string]string
 	// check contacts the services that the mechanism depends on, such as an issuer or a KDC. It may be nil and may take
 	// long.
 	check func(ctx context.Context) error
@@ -72,6 +76,7 @@ func (m *liveMechanism) use(made madeMechanism) {
 		m.stop()
 	}
 	m.Swap(made.Mechanism)
+	m.plain.Store(&made.plain)
 	m.stop = nil
 	if made.run != nil {
 		var ctx context.Context

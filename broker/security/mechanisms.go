@@ -43,7 +43,7 @@ func (m *Manager) mechanism(c *config.Config, listener, name string, file config
 		if err != nil {
 			return madeMechanism{}, err
 		}
-		return madeMechanism{Mechanism: auth.NewPlain(users)}, nil
+		return madeMechanism{Mechanism: auth.NewPlain(users), plain: options}, nil
 	case auth.MechanismScramSHA256, auth.MechanismScramSHA512:
 		if _, err := login(c, listener, name, scramLoginModule, file); err != nil {
 			return madeMechanism{}, err

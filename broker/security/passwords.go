@@ -60,6 +60,19 @@ func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password st
 	return nil, temporary, errors.Join(reasons...)
 }
 
+// Unchanged returns a function that reports whether the user's entry in the settings of PLAIN is still what it is now.
+// Call Unchanged before Check, so that no change in between is missed. The function does not block.
+func (p *Passwords) Unchanged(user string) func() bool {
+	for _, m := range p.mechanisms {
+		if live, ok := m.(*liveMechanism); ok && m.Name() == auth.MechanismPlain {
+			option := "user_" + user
+			was := (*live.plain.Load())[option]
+			return func() bool { return (*live.plain.Load())[option] == was }
+		}
+	}
+	return func() bool { return true }
+}
+
 var errNoIdentity = errors.New("the mechanism has not come to an end")
 
 func checkPlain(m auth.Mechanism, peer auth.Peer, user, password string) (*auth.Identity, error) {
