@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,6 +67,9 @@ func TestSerializers(t *testing.T) {
 				if _, err := fmt.Sscanf(line, formats[i]+" %x 7 403 403", &data); err != nil {
 					t.Errorf("%s: %v", line, err)
 					continue
+				}
+				if name == "node-kafkajs" && formats[i] == "protobuf" {
+					data = slices.Insert(data, 5, 0) // it leaves out the index of the message, which Confluent's format has
 				}
 				checkData(t, b, "orders-"+name+"-"+formats[i], data)
 			}
