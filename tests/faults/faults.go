@@ -167,8 +167,7 @@ var faults = []fault{
 		return func() error { return errors.Join(free(), startIfEnded(n)) }, err
 	}},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after", needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
-		all := n.Partitions(replicas)
-		repair, err := cluster.FailLog(all[r.c.Random.Intn(len(all))])
+		repair, err := n.FailLog(replicas, r.c.Random)
 		return func() error { return errors.Join(repair(), n.Stop(cluster.Patience), n.Start()) }, err
 	}},
 	{name: "failDisk", what: "all writes to a disk fail; it is repaired, without what was not synced", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {

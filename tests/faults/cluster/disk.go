@@ -108,14 +108,21 @@ func (d *Disk) Fill() (free func() error, err error) {
 	return func() error { return os.Remove(path) }, nil
 }
 
-// FailLog has every write to the newest segment of a replica fail, until repair. The disk and all other replicas go on.
-func FailLog(partition string) (repair func() error, err error) {
-	paths, err := segments(partition)
-	if err != nil || len(paths) == 0 {
-		return nil, errors.Join(err, fmt.Errorf("%s has no segments", partition))
+// FailLog has every write to the newest segment of one of the replicas that match a pattern fail, until repair. The disk and
+// all other replicas go on. A directory without segments is passed over, such as an empty log that the broker has set aside.
+func (n *Node) FailLog(pattern string, random *rand.Rand) (repair func() error, err error) {
+	all := n.Partitions(pattern)
+	for _, i := range random.Perm(len(all)) {
+		paths, err := segments(all[i])
+		if err != nil {
+			return nil, err
+		}
+		if len(paths) > 0 {
+			newest := paths[len(paths)-1]
+			return func() error { return run("chattr", "-i", newest) }, run("chattr", "+i", newest)
+		}
 	}
-	newest := paths[len(paths)-1]
-	return func() error { return run("chattr", "-i", newest) }, run("chattr", "+i", newest)
+	return nil, fmt.Errorf("broker %d has no segments", n.ID)
 }
 
 // CutTails takes up to 4 KiB off the newest segments of about half of the replicas that match a pattern. The node does not run.
