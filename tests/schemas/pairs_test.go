@@ -291,7 +291,7 @@ func TestGeneratedAvroPairs(t *testing.T) {
 	if len(answers) != len(pairs) {
 		t.Fatalf("%d answers for %d pairs", len(answers), len(pairs))
 	}
-	var compatible, differ, unread, moved int
+	var compatible, differ, unread, moved, renamed int
 	for i, p := range pairs {
 		verdict, data, _ := strings.Cut(answers[i], " ")
 		if p.compatible {
@@ -304,6 +304,10 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			// Avro's check ignores namespaces, and its Java reader does not. The registry has the verdict of the check.
 			moved++
 			continue
+		case p.compatible && strings.Contains(data, "Invalid default for field") && strings.Contains(p.line, `"aliases"`):
+			// The Java reader applies aliases to the writer's schema, but not to the defaults in it, and then refuses these.
+			renamed++
+			continue
 		case p.compatible && data != "read":
 			unread++
 		default:
@@ -313,6 +317,6 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			t.Errorf("compatible here: %v; Confluent's check and Avro's reader: %s\n%s", p.compatible, answers[i], strings.ReplaceAll(p.line, "\t", "\n"))
 		}
 	}
-	t.Logf("seed %d: %d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d others",
-		seed, len(pairs), compatible, differ, moved, unread)
+	t.Logf("seed %d: %d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others",
+		seed, len(pairs), compatible, differ, moved, renamed, unread)
 }
