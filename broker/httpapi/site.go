@@ -215,8 +215,14 @@ func (s *Server) newBrowser(w http.ResponseWriter, r *http.Request) string {
 	var random [32]byte
 	rand.Read(random[:])
 	value := base64.RawURLEncoding.EncodeToString(random[:])
-	http.SetCookie(w, &http.Cookie{Name: s.cookieName(r), Value: value, Path: "/", HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode})
+	http.SetCookie(w, &http.Cookie{Name: s.cookieName(r), Value: value, Path: "/", HttpOnly: true, Secure: browserUsesTLS(r), SameSite: http.SameSiteLaxMode})
 	return value
+}
+
+// browserUsesTLS reports whether the browser has come by HTTPS, to this server or to a proxy before it. The headers need
+// no trust: a false one only keeps its sender from getting the cookie back.
+func browserUsesTLS(r *http.Request) bool {
+	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }
 
 // logIn answers a login form.
