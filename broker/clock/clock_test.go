@@ -21,16 +21,15 @@ func TestAdvanceRunsTimersAndChecksInTheOrderOfTheirTimes(t *testing.T) {
 		c.AfterFunc(time.Second, note("stopped timer")).Stop()
 		c.AfterFunc(time.Second, note("reset")).Reset(7 * time.Second)
 		c.AfterFunc(3*time.Second, func() { c.AfterFunc(2*time.Second, note("second")) })
-		c.AfterFunc(11*time.Second, note("later"))
+		later := make(chan time.Duration) // this timer runs in a goroutine of its own
+		c.AfterFunc(11*time.Second, func() { later <- c.Now().Sub(began) })
 		c.Advance(10*time.Second, func() { settled++ })
 		want := []string{"check 4s", "second 5s", "reset 7s", "check 8s", "check 10s"}
 		if !slices.Equal(ran, want) || settled != 6 {
 			t.Fatalf("ran %q, settled %d times", ran, settled)
 		}
-		time.Sleep(time.Second)
-		synctest.Wait()
-		if !slices.Equal(ran, append(want, "later 11s")) {
-			t.Errorf("a timer that Advance brought nearer: ran %q", ran)
+		if at := <-later; at != 11*time.Second {
+			t.Errorf("a timer that Advance brought nearer ran after %v", at)
 		}
 	})
 }
