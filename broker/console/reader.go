@@ -28,6 +28,7 @@ type reader struct {
 	rows   []recordRow // in no order
 	found  int         // records that were put there
 	seen   int64
+	next   int64 // the offset after the last record that was looked at
 	buffer protocol.RecordsBuffer
 }
 
@@ -36,6 +37,7 @@ var errEnough = errors.New("enough records")
 // run reads the records with offsets from from to to, the latter excluded.
 func (r *reader) run(from, to int64) error {
 	r.buffer.MaxDecompressedBytes = decompressedBytes
+	r.next = from
 	for from < to && *r.budget > 0 {
 		batches, err := r.fetch(from)
 		if err != nil {
@@ -118,6 +120,8 @@ func (r *reader) look(record *protocol.Record, from, to int64) error {
 		return nil
 	}
 	r.seen++
+	r.slice.oldestMs = min(r.slice.oldestMs, record.Timestamp)
+	r.next = record.Offset + 1
 	if !r.matches(record) {
 		return nil
 	}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -122,6 +124,8 @@ type slice struct {
 	start, end  int64 // of the partition
 	first, last int64
 	until       int64 // last, before the page was read
+	oldestMs    int64 // the lowest timestamp that was read
+	unread      int64 // where the page ran out of bytes in the partition; -1: it did not
 }
 
 func (v *visit) records() error {
@@ -171,10 +175,19 @@ func (p *recordsPage) command() string {
 		words = append(words, "-p", p.Partition)
 	}
 	switch p.From {
-	case "offset", "before":
+	case "offset":
 		words = append(words, "--offset", p.At)
+	case "before":
+		if len(p.Rows) == 0 {
+			return ""
+		}
+		first := slices.MinFunc(p.Rows, func(a, b recordRow) int { return cmp.Compare(a.Offset, b.Offset) })
+		words = append(words, "--offset", fmt.Sprint(first.Offset))
+		if p.Partition != "" && !p.Searches() {
+			words = append(words, "-n", strconv.Itoa(len(p.Rows)))
+		}
 	case "time":
-		words = append(words, "--since", p.At)
+		words = append(words, "--since", timeArgument(p.At))
 	case "oldest":
 		words = append(words, "--from-beginning")
 	default:
@@ -225,7 +238,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if at, err = v.offsets(asked, wanted, when.UnixMilli()); err != nil {
+		if at, err = v.offsets(asked, wanted, max(when.UnixMilli(), 0)); err != nil {
 			return nil, err
 		}
 	default:
@@ -242,7 +255,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: no replica leads it, or its leader does not answer.", part.Partition))
 			continue
 		}
-		s := slice{part.Partition, part.Leader, start, end, start, end, end}
+		s := slice{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}
 		switch p.From {
 		case "offset":
 			s.first = min(max(offset, start), end)
@@ -288,6 +301,14 @@ func parseTime(s string) (time.Time, error) {
 	return time.Time{}, inputError(fmt.Sprintf("%q is no time: write 2026-01-31 15:04 (UTC), or -1h", s))
 }
 
+// timeArgument returns a time of a form for a command line, which would take one without a zone for local time.
+func timeArgument(s string) string {
+	if t, err := parseTime(s); err == nil && !strings.HasPrefix(s, "-") {
+		return t.UTC().Format(time.RFC3339Nano)
+	}
+	return s
+}
+
 // readPage fills a page. For the newest records it begins a little before the end of each partition, and goes further
 // back while it has found too few: there may be gaps between offsets, and a search leaves records out.
 func (v *visit) readPage(p *recordsPage, all []slice) error {
@@ -308,15 +329,21 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	}
 	budget, decode := pageBytes, &decoder{visit: v}
 	var rows []recordRow
+	// hasMore reports whether older records of a partition may belong on the page. Other partitions can fill it with records
+	// that are older still.
+	hasMore := func(s slice) bool {
+		return s.last > s.start && (len(rows) < p.Limit || p.Partition == "" && s.oldestMs > rows[len(rows)-1].Time.UnixMilli())
+	}
 	for round := 0; ; round++ {
-		whole := true
 		for i := range all {
 			s := &all[i]
+			if round > 0 && !hasMore(*s) {
+				continue
+			}
 			from, to := s.first, s.last
 			if backward {
 				from = max(s.start, s.last-back)
 				to = s.last
-				whole = whole && from == s.start
 			}
 			read := reader{visit: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), decoder: decode, limit: p.Limit, last: backward, budget: &budget}
 			if err := read.run(from, to); err != nil {
@@ -324,6 +351,10 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 					return err
 				}
 				p.Notes = append(p.Notes, sentence(fmt.Sprintf("partition %d: %v", s.partition, err)))
+				s.oldestMs = math.MinInt64
+			}
+			if budget <= 0 && read.next < to {
+				s.unread = read.next
 			}
 			p.Searched += read.seen
 			rows = append(rows, read.rows...)
@@ -333,8 +364,9 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 			slices.SortFunc(rows, order)
 			rows = rows[:min(len(rows), p.Limit)]
 		}
-		if !backward || whole || len(rows) >= p.Limit || round == maxFurther || p.Live && p.Searches() || budget <= 0 {
-			if !whole && p.Searches() && len(rows) < p.Limit {
+		more := backward && slices.ContainsFunc(all, hasMore)
+		if !more || round == maxFurther || p.Live && p.Searches() || budget <= 0 {
+			if more && (p.Searches() || p.Partition == "") {
 				p.Notes = append(p.Notes, "Older records have not been searched.")
 			}
 			break
@@ -343,6 +375,9 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	}
 	if budget <= 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("The search ended after %s of records.", sizeText(pageBytes)))
+		if backward && slices.ContainsFunc(all, func(s slice) bool { return s.unread >= 0 }) {
+			p.Notes = append(p.Notes, "Records that are newer than those on this page may be missing.")
+		}
 	}
 	if decode.spent {
 		p.Notes = append(p.Notes, sentence(errSpent.Error()+": some records were shown and searched as bytes"))
@@ -369,6 +404,9 @@ func (p *recordsPage) neighbours(s *slice, backward bool) {
 		if backward && len(p.Rows) < p.Limit {
 			low = min(low, s.last)
 		}
+	}
+	if s.unread >= 0 && len(p.Rows) < p.Limit {
+		high = s.unread
 	}
 	if low > s.start {
 		p.Older = strconv.FormatInt(low, 10)

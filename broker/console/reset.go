@@ -18,6 +18,8 @@ type resetForm struct {
 	To      string // earliest, latest, offset or time
 	At      string
 	Command string
+
+	partitions []string // of Topic that have committed offsets, if others have none
 }
 
 // move is a committed offset that changes.
@@ -32,6 +34,8 @@ func (f *resetForm) command(group string, execute bool) string {
 	var words []string
 	if f.Topic == "" {
 		words = append(words, "--all-topics")
+	} else if len(f.partitions) > 0 {
+		words = append(words, "--topic", f.Topic+":"+strings.Join(f.partitions, ","))
 	} else {
 		words = append(words, "--topic", f.Topic)
 	}
@@ -39,7 +43,7 @@ func (f *resetForm) command(group string, execute bool) string {
 	case "offset":
 		words = append(words, "--to-offset", f.At)
 	case "time":
-		words = append(words, "--to-datetime", f.At)
+		words = append(words, "--to-datetime", timeArgument(f.At))
 	default:
 		words = append(words, "--to-"+f.To)
 	}
@@ -54,7 +58,7 @@ func (f *resetForm) command(group string, execute bool) string {
 func (v *visit) reset() error {
 	id := v.r.FormValue("id")
 	f := resetForm{Topic: v.value("topic"), To: v.value("to"), At: v.value("at")}
-	if v.asksForCommand(f.command(id, true)) {
+	if v.asksForCommand(f.command(id, false)) {
 		return nil
 	}
 	p, err := v.groupPage(id)
@@ -68,12 +72,15 @@ func (v *visit) reset() error {
 		if err == nil {
 			return v.seeOther("/group", "id", id, "moved", strconv.Itoa(len(p.Plan)))
 		}
+		if len(p.Plan) > 0 {
+			p.Reset.Command = "" // the form with the plan does not say how the plan was made
+		}
 	} else {
 		p.Plan, err = v.plan(p)
 		p.Planned = err == nil
+		p.Reset.Command = p.Reset.command(id, len(p.Plan) > 0)
 	}
 	p.Failure = v.problemOf(err)
-	p.Reset.Command = p.Reset.command(id, true)
 	return v.showGroup(p)
 }
 
@@ -95,7 +102,7 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		if err != nil {
 			return nil, err
 		}
-		at = when.UnixMilli()
+		at = max(when.UnixMilli(), 0) // negative times stand for places
 	default:
 		return nil, inputError("offsets go to the earliest, the latest, an offset or a time")
 	}
@@ -133,6 +140,9 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		key := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 		if !wanted[key] {
 			continue
+		}
+		if t := topics[p.Reset.Topic]; t != nil && len(wanted) < len(t.partitions) {
+			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(o.Partition)))
 		}
 		to, ok := found[key]
 		if !ok {

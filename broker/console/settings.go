@@ -82,6 +82,17 @@ func assignment(line string) (name string, value *string, err error) {
 	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
 }
 
+// settingLines returns the entries of a field with settings as a command takes them: without spaces around the equals sign.
+func settingLines(text string) []string {
+	all := entries(text)
+	for i, line := range all {
+		if name, value, err := assignment(line); err == nil {
+			all[i] = name + "=" + *value
+		}
+	}
+	return all
+}
+
 func (v *visit) topicSettings() error {
 	c, t, err := v.topicChange("Change settings", "/settings")
 	if err != nil {
@@ -121,10 +132,10 @@ func (v *visit) brokerSettings() error {
 	return v.serveSettings(c, of, "log.retention.ms=604800000", func(set, reset []string) string {
 		var commands []string
 		if len(set) > 0 {
-			commands = append(commands, commandLine(slices.Concat([]string{"config", "set"}, words, set)...))
+			commands = append(commands, commandWith("config set", slices.Concat(words, set)))
 		}
 		if len(reset) > 0 {
-			commands = append(commands, commandLine(slices.Concat([]string{"config", "delete"}, words, reset)...))
+			commands = append(commands, commandWith("config delete", slices.Concat(words, reset)))
 		}
 		return strings.Join(commands, " && ")
 	})
@@ -136,7 +147,7 @@ func (v *visit) serveSettings(c *change, of configured, example string, command 
 		{Name: "set", Label: "Set", Value: lines(v.r.PostFormValue("set")), Kind: "lines", Help: "One a line, such as " + example + ". The others stay as they are."},
 		{Name: "reset", Label: "Reset to the default", Value: lines(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one a line."},
 	}
-	set, reset := entries(c.Fields[0].Value), entries(c.Fields[1].Value)
+	set, reset := settingLines(c.Fields[0].Value), entries(c.Fields[1].Value)
 	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
 		c.Command = command([]string{"KEY=VALUE"}, nil)
 	}

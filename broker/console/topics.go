@@ -264,7 +264,7 @@ func (v *visit) newTopic() *newTopic {
 	if f.Replicas != "" {
 		words = append(words, "-r", f.Replicas)
 	}
-	for _, line := range entries(f.Settings) {
+	for _, line := range settingLines(f.Settings) {
 		words = append(words, "-c", line)
 	}
 	f.Command = commandFor("topic create", cmp.Or(f.Name, "NAME"), words...)
