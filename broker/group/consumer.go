@@ -15,7 +15,7 @@ import (
 type Topics interface {
 	// Version changes with the topics.
 	Version() int64
-	// Topic returns the id and the partition count of a topic; no partitions if there is none.
+	// Topic returns the id and the partition count of a topic. The count is 0 if the topic does not exist.
 	Topic(name string) (id protocol.UUID, partitions int32)
 	// Name returns the name of a topic, "" if there is none.
 	Name(id protocol.UUID) string
@@ -55,9 +55,9 @@ type consumerGroup struct {
 	roster[topicPartition, partitionSet, *consumerMember]
 
 	topics        map[string]subscribedTopic
-	topicsVersion int64 // of Topics when topics was made
+	topicsVersion int64 // Topics.Version at the time when the topics map was built
 
-	assignors []string // that may be used, see Config.ConsumerAssignors
+	assignors []string // the assignors that members may choose, see Config.ConsumerAssignors
 
 	reassignedMs int64 // when the epoch began, as far as this coordinator knows
 
@@ -95,7 +95,7 @@ type consumerMember struct {
 	pattern        string
 	regexp         *pattern.Pattern // pattern, compiled
 	matched        []string         // topics that the pattern matches, sorted
-	matchedVersion int64            // of Topics when matched was made
+	matchedVersion int64            // Topics.Version at the time when matched was computed
 	assignor       string
 	leaving        bool // is about to be removed
 }
@@ -147,7 +147,7 @@ func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
 		m.matched, m.matchedVersion = found.names, topics.Version()
 		return
 	}
-	// Some topics have not been tried yet. The member keeps what it has until they are.
+	// Some topics have not been matched against the pattern yet. Until then the member keeps its current topics.
 	known := map[string]struct{}{}
 	for _, name := range slices.Concat(found.names, m.matched) {
 		if _, partitions := topics.Topic(name); partitions > 0 {
@@ -162,8 +162,8 @@ func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
 	m.matched = sortedKeys(known)
 }
 
-// patternTopics has the topics that patterns match. Matching can be slow, so the shell does it before it takes the
-// lock of the core (see matchTopics). If it has not done so, matching tries all names.
+// patternTopics holds the topics that each pattern matches. Matching can be slow, so the shell does it before it locks the
+// core (see matchTopics). If the shell has not, the matching method tries all topic names itself.
 type patternTopics struct {
 	version int64 // of Topics when the patterns were matched
 	found   map[string]patternMatch
@@ -207,7 +207,7 @@ func (cg *consumerGroup) lookUpTopics(topics Topics) (changed bool) {
 		}
 	}
 	changed = !maps.Equal(cg.topics, now)
-	if cg.topics = now; complete { // else the next heartbeat looks again
+	if cg.topics = now; complete { // if matching is incomplete, the next heartbeat repeats the lookup
 		cg.topicsVersion = topics.Version()
 	}
 	return changed

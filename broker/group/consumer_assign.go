@@ -20,8 +20,8 @@ type consumerSubscription struct {
 	topics []subscribedTopic
 }
 
-// assignRanges gives every member a run of the partitions of each of its topics. Members are in
-// the order of their ids.
+// assignRanges gives every member a contiguous range of the partitions of each of its topics. The subscriptions are sorted
+// by member id.
 func assignRanges(subscriptions []consumerSubscription) {
 	byTopic := map[subscribedTopic][]*assignee[topicPartition, partitionSet]{}
 	for _, s := range subscriptions {
@@ -67,7 +67,7 @@ func assignUniformly(subscriptions []consumerSubscription) {
 		byID[topics[i].topic.id] = &topics[i]
 	}
 
-	// Keep what each has, as long as it still wants the topic.
+	// First, each member keeps its current partitions, as long as it is still subscribed to their topic.
 	load := make([]int, len(subscriptions))
 	for i, s := range subscriptions {
 		for p := range s.member.target {
@@ -126,7 +126,7 @@ func assignUniformly(subscriptions []consumerSubscription) {
 type topicOwners struct {
 	topic       subscribedTopic
 	subscribers []int // ascending
-	owners      []int // by partition, -1 without
+	owners      []int // indexed by partition; -1 if the partition has no owner
 }
 
 // leastLoaded is a heap of subscribers, ordered by their number of partitions and then by index.

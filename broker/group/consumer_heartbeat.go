@@ -114,9 +114,9 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 	return resp, records, nil
 }
 
-// rejoinsInPart reports whether a member that has left sends a join request without the fields that a new member must
-// send. librdkafka 2.15 does so if it unsubscribes while it has to give up partitions. INVALID_REQUEST would be fatal
-// for it; after UNKNOWN_MEMBER_ID it joins as a new member.
+// rejoinsInPart reports whether a member that has left sends an incomplete join request, one that lacks the fields required
+// of a new member. librdkafka 2.15 does this if it unsubscribes while it is revoking partitions. It treats INVALID_REQUEST
+// as fatal, whereas after UNKNOWN_MEMBER_ID it joins as a new member.
 func (g *group) rejoinsInPart(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 	if g.consumer == nil || req.MemberEpoch != epochJoin || req.RebalanceTimeoutMillis != -1 && req.Topics != nil {
 		return false
@@ -143,7 +143,7 @@ type memberChange int8
 
 const (
 	memberUnchanged memberChange = iota
-	memberChanged                // in a way that does not matter to others
+	memberChanged                // changed, but other members are not affected
 	groupChanged                 // partitions have to be assigned anew
 )
 
@@ -210,7 +210,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	m := newConsumerMember(id)
 	m.clientID, m.clientHost = intern(e.rc.ClientID), intern(e.rc.ClientHost)
 	if _, err := m.update(req); err != nil {
-		return nil, nil, err // before a group is made for it
+		return nil, nil, err // checked first, so that an invalid request creates no group
 	}
 	var records []record
 	if g == nil || g.consumer == nil {
@@ -246,12 +246,12 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	changed := groupChanged
 	if replaced != nil { // the new member takes over the target of the old one, so the others keep theirs
 		records = append(records, g.takePlace(m, replaced)...)
-		m.match(e.topics, newPatternTopics(e.topics)) // it may be another user now
+		m.match(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
 		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.wantsTarget(e.topics) {
 			changed = memberChanged
 		}
 	}
-	if known != nil { // with another instance id
+	if known != nil { // the member id exists, but with a different instance id
 		cg.remove(known)
 	}
 	cg.add(m)
@@ -322,12 +322,12 @@ func (c *core) consumerStep(g *group, m *consumerMember, e *consumerHeartbeatEve
 	return resp, records
 }
 
-// heartbeatIntervalMs returns the time until the member's next heartbeat. While partitions move between members it is
-// ten times shorter than configured: a member gets a partition soon after another one has given it up, and learns
-// early what the next new member changes.
+// heartbeatIntervalMs returns the time until the member's next heartbeat. While partitions move between members, the
+// interval is a tenth of the configured one. A member then gets a partition soon after its previous owner has revoked it,
+// and learns sooner of changes caused by further new members.
 //
-// While records are written slowly the short interval is longer. librdkafka gives up a heartbeat that is not answered
-// within the interval, closes the connection and tries again, so it might never get an answer.
+// The short interval grows when writes are slow. librdkafka abandons a heartbeat that is not answered within the interval,
+// closes the connection and retries, so with too short an interval it might never get an answer.
 func (c *core) heartbeatIntervalMs(g *group, m *consumerMember) int64 {
 	interval := c.cfg.settings(g.id).ConsumerHeartbeatInterval.Milliseconds()
 	if m.state == memberWaits || c.now.monotonicMs-g.consumer.reassignedMs < interval {
@@ -380,7 +380,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 	switch {
 	case g.consumer.topics != nil:
 		records = append(records, c.reassign(g, false)...)
-	case len(g.consumer.members) == 0: // the group has just been loaded: its newest record says since when it is empty
+	case len(g.consumer.members) == 0: // just loaded; the newest record's timestamp marks when the group became empty
 		records = append(records, g.consumerGroupRecords()...)
 	} // else the next heartbeat finds the topics
 	g.showConsumers()

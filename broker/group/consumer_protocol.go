@@ -7,15 +7,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// newestConsumerProtocol is the newest version of what consumers put into JoinGroup and SyncGroup. Later
-// versions only add fields behind.
+// newestConsumerProtocol is the newest known version of the subscriptions and assignments that consumers embed in JoinGroup
+// and SyncGroup. Later versions only append fields.
 const newestConsumerProtocol = 3
 
 // memberSubscription is the metadata that a consumer sends in a JoinGroup.
 type memberSubscription struct {
 	version int16
 	topics  []string
-	owned   []partitionKey // what it has; since version 1
+	owned   []partitionKey // the partitions that the member currently owns; since version 1
 	rack    string         // since version 3
 }
 

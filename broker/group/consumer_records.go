@@ -64,8 +64,8 @@ func appendPartitions(dst []byte, set partitionSet) []byte {
 	return appendPartitionsSince(dst, set, nil)
 }
 
-// appendPartitionsSince adds the epochs in which the partitions were assigned, as Apache Kafka does since 4.4.
-// Older versions pass over the tagged field.
+// appendPartitionsSince is like appendPartitions, but also writes the epoch in which each partition was assigned, as Apache
+// Kafka does since 4.4. Older versions skip this tagged field.
 func appendPartitionsSince(dst []byte, set partitionSet, since map[topicPartition]int32) []byte {
 	sorted := set.sorted()
 	dst = protocol.AppendArrayLength(dst, true, countTopics(sorted))
@@ -80,7 +80,7 @@ func appendPartitionsSince(dst []byte, set partitionSet, since map[topicPartitio
 			for _, p := range sorted[:n] {
 				epochs = binary.BigEndian.AppendUint32(epochs, uint32(since[p]))
 			}
-			dst = append(dst, 1, 0) // one field, with the number 0
+			dst = append(dst, 1, 0) // one tagged field, with tag 0
 			dst = append(protocol.AppendUvarint(dst, uint32(len(epochs))), epochs...)
 		}
 		sorted = sorted[n:]
@@ -98,7 +98,7 @@ func countTopics(sorted []topicPartition) int {
 	return topics
 }
 
-// sameTopic counts the partitions in front that are of one topic.
+// sameTopic returns how many partitions at the start of the slice belong to the same topic.
 func sameTopic(sorted []topicPartition) int {
 	n := 1
 	for n < len(sorted) && sorted[n].topic == sorted[0].topic {
@@ -119,8 +119,8 @@ func readPartitions(r *protocol.Reader) partitionSet {
 	return readPartitionsSince(r, nil, 0)
 }
 
-// readPartitionsSince also takes down in since in which epochs the partitions were assigned, or unknown where the
-// record does not say it.
+// readPartitionsSince is like readPartitions, but also stores in the map since the epoch in which each partition was
+// assigned. If the record has no such epoch, it stores the value of the parameter unknown.
 func readPartitionsSince(r *protocol.Reader, since map[topicPartition]int32, unknown int32) partitionSet {
 	set := partitionSet{}
 	for range r.ArrayLength(true, 18) {
@@ -149,12 +149,12 @@ func readPartitionsSince(r *protocol.Reader, since map[topicPartition]int32, unk
 	return set
 }
 
-// memberTombstones remove everything that is written of a member.
+// memberTombstones returns the tombstones for all records of a member.
 func (g *group) memberTombstones(id string) []record {
 	return tombstonesFor(g.id, id, keyConsumerCurrent, keyConsumerTargetOfMember, keyConsumerMember)
 }
 
-// tombstones remove the group's own records, not those of its offsets.
+// tombstones returns the tombstones for the group's own records, but not for its offsets.
 func (g *group) tombstones() []record {
 	var list []record
 	if g.generation > 0 {
@@ -206,7 +206,7 @@ func (l *loader) consumer(r *loadedRecord) error {
 		g.consumer, g.streams, g.protocolType = newConsumerGroup(l.core.cfg), nil, consumerProtocolType
 	}
 	cg := g.consumer
-	g.stateTimestampMs = l.timestampMs // the last record of an empty group is of when it became so
+	g.stateTimestampMs = l.timestampMs // an empty group's last record was written when it became empty
 	if r.isTombstone {
 		switch r.version {
 		case keyConsumerGroup:
@@ -275,7 +275,7 @@ func (cg *consumerGroup) allRecords(g *group) (records []record) {
 	return append(records, g.consumerGroupRecords()...)
 }
 
-// appendClassicSide writes the tagged fields of a member's record. The only one is that of classic members.
+// appendClassicSide writes the tagged fields of a member's record. There is only one, which classic members have.
 func appendClassicSide(dst []byte, c *classicSide) []byte {
 	if c == nil {
 		return append(dst, 0)
@@ -288,7 +288,7 @@ func appendClassicSide(dst []byte, c *classicSide) []byte {
 		v = append(v, 0)
 	}
 	v = append(v, 0)
-	dst = append(dst, 1, 0) // one field, with the number 0
+	dst = append(dst, 1, 0) // one tagged field, with tag 0
 	return append(protocol.AppendUvarint(dst, uint32(len(v))), v...)
 }
 
@@ -305,7 +305,7 @@ func readClassicSide(r *protocol.Reader) *classicSide {
 			v.SkipTags()
 		}
 		if v.Err() != nil || len(c.protocols) == 0 {
-			return nil // it will have to join again
+			return nil // the member will have to join again
 		}
 	}
 	return c

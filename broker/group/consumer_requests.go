@@ -43,7 +43,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 		out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = cg.stateName(), cg.epoch, cg.epoch, cg.assignor()
 		members := make([]consumerMember, 0, len(cg.members))
 		for _, memberID := range sortedKeys(cg.members) {
-			members = append(members, *cg.members[memberID]) // its sets are replaced, not changed
+			members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
 		}
 		return func() (size int) {
 			for i := range members {

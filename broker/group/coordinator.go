@@ -13,11 +13,11 @@ import (
 // RequestContext is the part of a request that is not in its body. The version of the request is the Version field of
 // the kmsg struct.
 type RequestContext struct {
-	ClientID   string // begins the member ids that are handed out
+	ClientID   string // the prefix of the member ids that the coordinator generates
 	ClientHost string // as DescribeGroups shows it: a slash and the address, "/10.0.0.1"
 
-	// Verification of TxnOffsetCommit shows that the group's partition of __consumer_offsets is
-	// in the producer's transaction. The storage gets it back.
+	// Verification is set for TxnOffsetCommit. It proves that the group's partition of __consumer_offsets is part of the
+	// producer's transaction, and is passed on to the storage with the write.
 	Verification any
 }
 
@@ -27,16 +27,16 @@ type Topic struct {
 	ID         protocol.UUID
 	Partitions int32
 
-	// Err is None, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, or
-	// UNKNOWN_TOPIC_ID. The order of these checks is the caller's.
+	// Err is None, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, or UNKNOWN_TOPIC_ID. The caller decides in which
+	// order these are checked.
 	Err protocol.ErrorCode
 }
 
-// TopicLookup finds a topic by name, or, if name is empty and id is not zero, by id, on
-// behalf of one principal. Each method says what it makes of [Topic.Err].
+// TopicLookup finds a topic on behalf of one principal: by name or, if name is empty and id is not zero, by id. Each method
+// that takes a TopicLookup documents how it handles [Topic.Err].
 type TopicLookup func(name string, id protocol.UUID) Topic
 
-// GroupFilter returns None if the principal may do to a group what the request is for, else
+// GroupFilter returns None if the principal may perform the request's operation on the group, and otherwise
 // GROUP_AUTHORIZATION_FAILED. A nil filter allows all groups.
 type GroupFilter func(groupID string) protocol.ErrorCode
 
@@ -51,12 +51,12 @@ type Coordinator struct {
 	cfg    Config
 	shares ShareStates
 	clock  *clock.Clock
-	start  time.Time // of the monotonic clock
+	start  time.Time // the zero point of the monotonic clock
 
 	deleted  deletedTopics
 	patterns topicPatterns // of consumers' subscriptions
 
-	mu    sync.Mutex // a leaf
+	mu    sync.Mutex // a leaf lock: no other lock is taken while it is held
 	stats Stats      // counters of all cores
 }
 
@@ -86,8 +86,8 @@ func (c *Coordinator) read(groupID string, f func(*core)) protocol.ErrorCode {
 	return c.Do(groupID, lookEvent{groupID: groupID, look: f})
 }
 
-// TopicsDeleted removes the committed offsets of topics that no longer exist, and refuses
-// those that are on their way here. Of the topics only Name and ID matter.
+// TopicsDeleted removes the committed offsets of topics that no longer exist, and rejects commits for these topics that are
+// still in flight. Only the Name and ID of each topic are used.
 func (c *Coordinator) TopicsDeleted(topics []Topic) {
 	e := topicsDeletedEvent{names: make(map[string]struct{}, len(topics)), ids: make(map[protocol.UUID]struct{}, len(topics))}
 	for i := range topics {
@@ -97,8 +97,8 @@ func (c *Coordinator) TopicsDeleted(topics []Topic) {
 	c.TellAll(e)
 }
 
-// TransactionCompleted tells that the commit or abort marker of a producer stands in a
-// partition of __consumer_offsets, below its high watermark.
+// TransactionCompleted notifies the coordinator that a producer's commit or abort marker has been written to a partition of
+// __consumer_offsets and is below the high watermark.
 func (c *Coordinator) TransactionCompleted(partition int32, producerID int64, committed bool) {
 	c.Tell(partition, transactionEvent{producerID: producerID, committed: committed})
 }

@@ -13,21 +13,21 @@ type instant struct {
 	wallMs      int64 // for timestamps that are written
 }
 
-// core is the groups of one partition of __consumer_offsets. It decides and does nothing:
-// step takes an event and returns what is to be done. It has no goroutine, clock or I/O;
-// the one thing it takes from outside besides events is randomness for member ids.
+// core holds the groups of one partition of __consumer_offsets. It makes decisions but has no side effects: step takes an
+// event and returns the actions that the shell (the code around the core, see shard) must carry out. The core has no
+// goroutine, clock or I/O. Apart from events, its only input is the randomness for member ids.
 type core struct {
 	cfg      *Config
 	memberID func() protocol.UUID
 	stats    *Stats
 	deleted  *deletedTopics      // shared by all cores of a coordinator
-	missing  map[string]struct{} // topics with offsets here that were gone when removeOrphans last looked
+	missing  map[string]struct{} // topics with offsets here that did not exist at the last removeOrphans
 
 	groups     map[string]*group
-	shares     map[string]*shareGroup                        // none of them is in groups too
+	shares     map[string]*shareGroup                        // an id is never in both this map and groups
 	zooKeeper  map[string]map[partitionKey]offsetAndMetadata // offsets of OffsetCommit v0, by group
 	producers  map[int64]map[*group]struct{}                 // groups with pending offsets of a producer
-	position   int64                                         // of the newest record, counted, not an offset
+	position   int64                                         // sequence number of the newest record; a counter, not a log offset
 	replicated int64                                         // position up to which everything that could be written is replicated
 	writeMs    int64                                         // how long the newest write took
 
@@ -35,18 +35,18 @@ type core struct {
 	out actions
 }
 
-// actions is what a step wants done, in this order: writes queued, timers set, and then,
-// with no lock held, answers given.
+// actions is the result of a step. The shell first queues the writes, then sets the timers, and finally, with no lock held,
+// sends the replies.
 type actions struct {
 	writes  []*write
 	wakes   []wake
 	replies []func()
 
-	shareWork []*shareWork // outside; comes back as shareWorkedEvent
+	shareWork []*shareWork // runs outside the core; the result arrives as a shareWorkedEvent
 }
 
-// write is records for the partition that belong together: they go into one batch, and
-// one outcome holds for all of them. Without records it waits until all before it are replicated.
+// write is a list of records that belong together: they go into one batch, and succeed or fail together. A write without
+// records is a barrier that completes when all earlier writes are replicated.
 type write struct {
 	records     []record
 	sizeBytes   int
@@ -59,7 +59,7 @@ type write struct {
 	producerID    int64
 	producerEpoch int16
 
-	submitted bool // Append has been called; kept by the shell
+	submitted bool // Append has been called; maintained by the shell
 
 	// finish applies the outcome to the core and returns nothing: answers go to core.out.
 	// Failures carry the error code of Append, not yet translated.
@@ -75,17 +75,17 @@ type wake struct {
 	atMs    int64
 }
 
-// Events that are not requests. The request events stand beside their handlers.
+// These events are not requests. The events for requests are declared next to their handlers.
 type (
 	// tickEvent is a tick that the core has asked for with a wake.
 	tickEvent struct {
 		groupID string
 		atMs    int64
 	}
-	// lookEvent has look called with the core, which it must not change.
+	// lookEvent is a read-only access to the core. It calls the function look, which must not modify the core.
 	lookEvent struct {
-		groupID string // that it looks at
-		every   bool   // instead: it looks at all
+		groupID string // the group that is read
+		every   bool   // all groups are read; groupID is ignored
 		look    func(*core)
 	}
 	// writtenEvent brings the outcome of a write.
@@ -114,7 +114,7 @@ func newCore(cfg *Config, memberID func() protocol.UUID, stats *Stats) *core {
 	}
 }
 
-// step feeds one event to the core. The actions are the caller's to keep.
+// step processes one event. The caller owns the returned actions.
 func (c *core) step(now instant, event any) actions {
 	c.now, c.out = now, actions{}
 	c.expireDue(event)
@@ -175,7 +175,7 @@ func (c *core) step(now instant, event any) actions {
 
 func (c *core) reply(f func()) { c.out.replies = append(c.out.replies, f) }
 
-// write queues records. The record's memory is the core's to give away.
+// write queues records for the log. Ownership of their memory passes to the shell.
 func (c *core) write(w *write) {
 	c.position++
 	w.position = c.position
@@ -186,7 +186,7 @@ func (c *core) write(w *write) {
 	c.out.writes = append(c.out.writes, w)
 }
 
-// maxPartBytes is the size from which writeParts begins another part.
+// maxPartBytes is the size above which writeParts starts a new part.
 const maxPartBytes = 4 << 10
 
 // writeParts is write for records that may be spread over several batches, because those of a large group do not fit
@@ -252,7 +252,7 @@ func (c *core) tick(e tickEvent) {
 	}
 	g := c.groups[e.groupID]
 	if g == nil || g.armedMs != e.atMs {
-		return // the group is gone, or has an earlier wake since
+		return // stale tick: the group is gone, or an earlier tick has replaced this one
 	}
 	g.armedMs = 0
 	now := c.now.monotonicMs

@@ -15,12 +15,12 @@ const deletedTopicsMax = 16384
 //
 // Invariant: an id is added before any core is told of the deletion.
 //
-// mu is a leaf: it may be taken while other locks of the package are held.
+// mu is a leaf lock: it may be taken while other locks of the package are held.
 type deletedTopics struct {
 	mu    sync.RWMutex
 	ids   map[protocol.UUID]struct{}
 	order []protocol.UUID // a ring once it is full
-	next  int             // the oldest, then
+	next  int             // once the ring is full, the index of its oldest entry
 }
 
 func (d *deletedTopics) add(id protocol.UUID) {
@@ -49,7 +49,7 @@ func (d *deletedTopics) has(id protocol.UUID) bool {
 	return gone
 }
 
-// refuse gives code to the offsets of deleted topics.
+// refuse sets the given error code on the offsets that belong to deleted topics.
 func (d *deletedTopics) refuse(offsets []partitionOffset, code protocol.ErrorCode) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()

@@ -49,7 +49,7 @@ func (c *core) describe(groupID string, resp *kmsg.DescribeGroupsResponseGroup) 
 	return true
 }
 
-// describedBytes is about what a group takes in an answer.
+// describedBytes estimates the size of a group in the response.
 func describedBytes(resp *kmsg.DescribeGroupsResponseGroup) int {
 	const overhead = 128
 	size := overhead

@@ -57,7 +57,7 @@ func (c *core) expireAllDue() {
 			due = append(due, id)
 		}
 	}
-	slices.Sort(due) // so that a history can be repeated
+	slices.Sort(due) // a fixed order keeps runs reproducible
 	for _, id := range due {
 		c.tick(tickEvent{groupID: id, atMs: c.armedMs(id)})
 	}

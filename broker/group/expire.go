@@ -13,7 +13,7 @@ func sortPartitions(list []partitionKey) {
 	})
 }
 
-// expire removes offsets past their retention, and empty groups without any.
+// expire removes offsets that are past their retention, and empty groups that have no offsets.
 func (c *core) expire() {
 	c.removeOrphans()
 	for _, id := range sortedKeys(c.groups) {
@@ -22,7 +22,7 @@ func (c *core) expire() {
 		if len(expired) == 0 {
 			switch {
 			case !g.isVoid():
-			case g.generation > 0 || g.newer() != nil: // neither members nor offsets, but a record
+			case g.generation > 0 || g.newer() != nil: // no members or offsets, but a record in the log
 				c.removeOffsets(g, nil, func(*core, protocol.ErrorCode) {})
 			default:
 				delete(c.groups, id)

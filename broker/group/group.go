@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// state is where a classic group stands in its rebalances.
+// state is the rebalance state of a classic group.
 type state int8
 
 const (
@@ -40,7 +40,7 @@ const newMemberJoinTimeoutMs = 5 * 60 * 1000
 // with it. A client that unsubscribes at that moment never joins. Apache Kafka waits for the whole session timeout.
 const pendingMemberTimeoutMs = 10 * 1000
 
-// protocolMetadata is one of the protocols (assignors) a member offers, by preference.
+// protocolMetadata is one of the protocols (assignors) that a member offers. Members list them in order of preference.
 type protocolMetadata struct {
 	name     string
 	metadata []byte
@@ -72,7 +72,7 @@ type member struct {
 	sessionTimeoutMs   int32
 	protocols          []protocolMetadata
 	assignment         []byte
-	formerEpoch        int32 // see group.isGeneration; 0 without
+	formerEpoch        int32 // see group.isGeneration; 0 if there is none
 
 	join *joinWaiter // counted in group.awaitingJoin
 	sync *syncWaiter
@@ -102,7 +102,7 @@ func (m *member) metadataFor(protocolName string) ([]byte, bool) {
 // matches reports whether the protocols of a request are those that the member joined with.
 func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if len(protocols) > len(m.protocols) {
-		protocols = distinctProtocols(protocols) // as copyProtocols took them
+		protocols = distinctProtocols(protocols) // copyProtocols removed duplicates too
 	}
 	if len(protocols) != len(m.protocols) {
 		return false
@@ -118,9 +118,9 @@ func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 // pendingOffset is an offset of a transaction that is still open.
 type pendingOffset struct {
 	offsetAndMetadata
-	position int64  // of the record among all of the partition
+	position int64  // of the record within the partition; see core.position
 	write    *write // until it has been appended
-	ended    ending // of the transaction, if that came while the append was under way
+	ended    ending // how the transaction ended, if it did so while the append was in flight
 }
 
 // ending is how a transaction ended.
@@ -132,8 +132,9 @@ const (
 	endedAborted
 )
 
-// committed is a committed offset. position is the place of its record in the log, and decides which of two offsets
-// is newer: an offset of a transaction becomes valid at the commit marker, but its record stands before the marker.
+// committed is a committed offset. The field position is the position of its record in the log, and decides which of two
+// offsets is newer. That is needed because a transactional offset takes effect at the commit marker, but its record comes
+// earlier in the log.
 type committed struct {
 	offsetAndMetadata
 	position int64
@@ -155,7 +156,7 @@ type group struct {
 	members       []*member // in the order they joined
 	byID          map[string]*member
 	static        map[string]*member // by instance id
-	pending       map[string]int64   // member ids given out with MEMBER_ID_REQUIRED, and when they lapse
+	pending       map[string]int64   // ids handed out with MEMBER_ID_REQUIRED, and when they expire
 	protocolCount map[string]int     // how many members offer a protocol
 	awaitingJoin  int                // members with a join waiter
 	pendingSyncs  int                // members with pendingSync set
@@ -168,12 +169,12 @@ type group struct {
 	syncDeadlineMs   int64 // when members with pendingSync are removed
 	assigning        int32 // generation of the newest assignment that was written, or is being written
 
-	// consumer is set while the group speaks the consumer protocol; the classic fields above are then
-	// empty but for state, protocolType and stateTimestampMs.
+	// consumer is set while the group uses the consumer protocol. The classic fields above are then empty, except for state,
+	// protocolType and stateTimestampMs.
 	consumer *consumerGroup
 	streams  *streamsGroup // the same for Kafka Streams applications; never both
 
-	saved           // unsaved is that of members of the newer protocols
+	saved           // its field unsaved applies to members of the newer protocols
 	unassigned bool // while loading: the members are to join again, see becomeClassicWithMembers
 
 	armedMs int64 // when the shell will send the next tick, 0 without one. Invariant: not later than nextDeadline
@@ -189,8 +190,7 @@ type group struct {
 
 func (g *group) member(id string) *member { return g.byID[id] }
 
-// add puts a new member into the group. The first one gives the group its protocol type
-// and leads.
+// add adds a new member to the group. The first member becomes the leader.
 func (g *group) add(m *member) {
 	if g.byID == nil {
 		g.byID = make(map[string]*member)
@@ -214,8 +214,7 @@ func (g *group) add(m *member) {
 	delete(g.pending, m.id)
 }
 
-// remove takes a member, or a pending member id, out of the group. The caller answers
-// what the member waits for.
+// remove removes a member, or a pending member id, from the group. The caller must answer the member's waiting requests.
 func (g *group) remove(id string) {
 	delete(g.pending, id)
 	if m := g.byID[id]; m != nil {
@@ -304,7 +303,7 @@ func (g *group) clearPendingSyncs() {
 
 func (g *group) allJoined() bool { return g.awaitingJoin == len(g.members) && len(g.pending) == 0 }
 
-// rebalanceTimeoutMs is the longest that any member asks for.
+// rebalanceTimeoutMs returns the longest rebalance timeout of any member.
 func (g *group) rebalanceTimeoutMs() int64 {
 	var longest int32
 	for _, m := range g.members {
@@ -330,8 +329,8 @@ func (g *group) supports(protocolType string, protocols []kmsg.JoinGroupRequestP
 	return false
 }
 
-// selectProtocol lets each member vote for the first of its protocols that all members
-// offer. The most votes win; of equals, the one that was voted for first.
+// selectProtocol lets each member vote for the first of its protocols that all members offer. The protocol with the most
+// votes wins. In a tie, the one that comes first in the members' lists, taken in join order, wins.
 func (g *group) selectProtocol() string {
 	votes := make(map[string]int)
 	var winner string

@@ -61,8 +61,8 @@ func (v visibleTopics) Names() []string {
 	return names
 }
 
-// HandleConsumerGroupHeartbeat, key 68, v0-v1 (KIP-848). Needs Read on the group and Describe on
-// each topic that is named; a pattern finds the topics that may be described.
+// HandleConsumerGroupHeartbeat, key 68, v0-v1 (KIP-848). Needs Read on the group and Describe on each topic that is named. A
+// pattern matches only topics that the client may describe.
 func (h *Handlers) HandleConsumerGroupHeartbeat(r *server.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupHeartbeatRequest)
 	refuse := func(code protocol.ErrorCode) {
@@ -103,7 +103,8 @@ func (h *Handlers) HandleConsumerGroupDescribe(r *server.Request) {
 	})
 }
 
-// hideConsumerTopics refuses a group that reads a topic which may not be described.
+// hideConsumerTopics replaces a group's description with an error if the group reads a topic that the client may not
+// describe.
 func (h *Handlers) hideConsumerTopics(r *server.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {

@@ -57,15 +57,15 @@ func (h *Handlers) mayRead(r *server.Request, id string) bool {
 	return h.Authorize(r, acl.Read, acl.Group(id))
 }
 
-// HandleJoinGroup, key 11, v0-v9 (KIP-394, KIP-345, KIP-559, KIP-800). Needs Read on the group; patterns of other
-// members find the topics that may be described.
+// HandleJoinGroup, key 11, v0-v9 (KIP-394, KIP-345, KIP-559, KIP-800). Needs Read on the group. In a consumer group, the
+// patterns of other members are matched against the topics that this client may describe.
 func (h *Handlers) HandleJoinGroup(r *server.Request) {
 	req := r.Msg.(*kmsg.JoinGroupRequest)
 	if !h.mayRead(r, req.Group) {
 		resp := kmsg.NewPtrJoinGroupResponse()
 		resp.ErrorCode, resp.MemberID = int16(protocol.ErrGroupAuthorizationFailed), req.MemberID
 		resp.Generation = -1
-		if r.Version < 7 { // before it could be null
+		if r.Version < 7 { // the protocol is nullable only from v7
 			resp.Protocol = new(string)
 		}
 		r.Reply(resp)
@@ -148,7 +148,7 @@ func (h *Handlers) HandleOffsetCommit(r *server.Request) {
 		h.commitOldOffsets(r, req, store)
 		return
 	}
-	h.opts.EnsureTopic(r.Context(), OffsetsTopic) // without it no partition coordinates the group, and the answer says so
+	h.opts.EnsureTopic(r.Context(), OffsetsTopic) // if this fails, the group has no coordinator and the response says so
 	h.groups.OffsetCommit(ContextOf(r), req, h.Lookup(r, acl.Read), func(resp *kmsg.OffsetCommitResponse) {
 		mergeCommitted(resp)
 		r.Reply(resp)
@@ -191,7 +191,7 @@ func (h *Handlers) HandleOffsetFetch(r *server.Request) {
 		return
 	}
 	if r.Version == 0 && h.Decide(r, acl.Describe, acl.Group(req.Group)).Allowed {
-		// Clients of that time ask no coordinator first, which would have made the topic.
+		// Clients that send v0 do not send FindCoordinator first, which would have created the topic.
 		h.opts.EnsureTopic(r.Context(), OffsetsTopic)
 	}
 	if r.Version >= 10 {
@@ -233,8 +233,8 @@ func (h *Handlers) HandleOffsetDelete(r *server.Request) {
 	})
 }
 
-// mergeDeleted puts the answers for one topic together, and what is refused before the
-// group is asked in front.
+// mergeDeleted merges the results for each topic. Partitions that were rejected before the group was consulted (unknown or
+// not authorized) come first.
 func mergeDeleted(resp *kmsg.OffsetDeleteResponse) {
 	refused := func(p kmsg.OffsetDeleteResponseTopicPartition) bool {
 		return p.ErrorCode == int16(protocol.ErrUnknownTopicOrPartition) || p.ErrorCode == int16(protocol.ErrTopicAuthorizationFailed)
@@ -283,8 +283,8 @@ func (h *Handlers) HandleDescribeGroups(r *server.Request) {
 		func(resp *kmsg.DescribeGroupsResponse) { r.Reply(resp) })
 }
 
-// HandleListGroups, key 16, v0-v5 (KIP-518, KIP-848). Needs Describe on the cluster, or
-// lists the groups with Describe.
+// HandleListGroups, key 16, v0-v5 (KIP-518, KIP-848). With Describe on the cluster it lists all groups, otherwise only those
+// on which the principal has Describe.
 func (h *Handlers) HandleListGroups(r *server.Request) {
 	req := r.Msg.(*kmsg.ListGroupsRequest)
 	filter := func(id string) protocol.ErrorCode {

@@ -48,7 +48,7 @@ func (h *Handlers) HandleShareGroupDescribe(r *server.Request) {
 	})
 }
 
-// hideShareTopics refuses a group that reads a topic which may not be described.
+// hideShareTopics replaces a group's members with an error if the group reads a topic that the client may not describe.
 func (h *Handlers) hideShareTopics(r *server.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range m.Assignment.TopicPartitions {

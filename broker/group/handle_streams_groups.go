@@ -62,11 +62,11 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
 	})
 }
 
-// makeInternalTopics makes the topics that a Streams application needs, and says in the answer what went wrong.
+// makeInternalTopics creates the topics that a Streams application needs, and adds any failures to the response.
 func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
 	var faults []string
 	c, names := metadata.CreateTopics{}, []string{}
-	spent, unmade := map[string]int{}, 0 // partitions of the client's quota
+	spent, unmade := map[string]int{}, 0 // partitions charged to the client's quota: per topic, and not created
 	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
 	for _, t := range missing {
 		if !onCluster && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {
@@ -131,7 +131,8 @@ func (h *Handlers) HandleStreamsGroupDescribe(r *server.Request) {
 	})
 }
 
-// hideStreamsTopics refuses a group whose topology has a topic that may not be described.
+// hideStreamsTopics replaces a group's description with an error if its topology has a topic that the client may not
+// describe.
 func (h *Handlers) hideStreamsTopics(r *server.Request, g *kmsg.StreamsGroupDescribeResponseGroup) {
 	if g.Topology == nil {
 		return

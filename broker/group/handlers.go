@@ -31,5 +31,5 @@ func NewHandlers(c *request.Context, groups *Coordinator, opts HandlerOptions) *
 	return &Handlers{Context: c, groups: groups, opts: opts}
 }
 
-// Wait returns when no request creates topics any more.
+// Wait blocks until all topic creations started by requests have finished.
 func (h *Handlers) Wait() { h.wg.Wait() }

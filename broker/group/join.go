@@ -153,8 +153,8 @@ func (c *core) becomeClassic(g *group) {
 	c.saveMembers(g, records, func(protocol.ErrorCode) {})
 }
 
-// joinFits refuses strings that the records of __consumer_offsets cannot hold; the
-// compact strings of newer versions can be longer.
+// joinFits reports whether the strings of the request fit into the records of __consumer_offsets. The compact strings of
+// newer request versions can be longer than the records allow.
 func joinFits(e joinEvent) bool {
 	const reserve = 64 // for the random part of member ids
 	fits := len(e.req.Group) <= maxStringBytes && len(e.req.MemberID) <= maxStringBytes && len(e.req.ProtocolType) <= maxStringBytes &&
@@ -211,7 +211,7 @@ func (c *core) joinNew(g *group, e joinEvent, refuse func(string, protocol.Error
 func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
 	req := e.req
 	if _, ok := g.pending[req.MemberID]; ok {
-		if req.InstanceID != nil { // such ids are given to dynamic members only
+		if req.InstanceID != nil { // pending ids are given to dynamic members only
 			refuse(req.MemberID, protocol.ErrUnknownServerError)
 			return
 		}
@@ -278,8 +278,8 @@ func (c *core) updateMember(g *group, m *member, e joinEvent) {
 }
 
 func (c *core) setJoin(g *group, m *member, e joinEvent) {
-	// A JoinGroup that was waiting is superseded, but must be answered still: it may stand
-	// before this one on the same connection.
+	// This request supersedes a JoinGroup that is still waiting. The old one must be answered anyway: it may be ahead of
+	// this one on the same connection, and would block its response.
 	c.answerJoin(g, m, joinFailed(m.id, protocol.ErrRebalanceInProgress))
 	g.setProtocols(m, copyProtocols(e.req.Protocols))
 	m.rebalanceTimeoutMs = rebalanceTimeout(e.req)
@@ -301,7 +301,7 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 
 	switch {
 	case g.state == stateCompletingRebalance:
-		// The leader may be assigning to the old id just now.
+		// The leader may be computing an assignment for the old id right now.
 		c.prepareRebalance(g)
 		return
 	case g.state != stateStable:
@@ -329,15 +329,15 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 			return
 		}
 		if g.state != stateStable {
-			return // a rebalance has begun; its end answers
+			return // a rebalance has begun; the JoinGroup is answered when it completes
 		}
 		r := g.joined(m)
 		if version >= 9 {
-			// KIP-814: a leader learns that it leads, but is not to assign.
+			// KIP-814: a leader is told that it is the leader, but that it must skip the assignment.
 			r.skipAssignment = m.id == g.leaderID
 		} else {
-			// An old leader would assign, to no effect. It does not recognise itself by
-			// the id it had before.
+			// Before v9, a leader would compute an assignment that is then ignored. Report the old leader id instead: the
+			// client does not recognize that id as its own, and acts as a follower.
 			r.leaderID, r.members = oldLeaderID, nil
 		}
 		c.answerJoin(g, m, r)
@@ -352,7 +352,7 @@ func rebalanceTimeout(req *kmsg.JoinGroupRequest) int32 {
 	return req.RebalanceTimeoutMillis
 }
 
-// copyProtocols takes the protocols out of the request's memory, each name once.
+// copyProtocols copies the protocols out of the request's memory, and drops duplicate names.
 func copyProtocols(protocols []kmsg.JoinGroupRequestProtocol) []protocolMetadata {
 	protocols = distinctProtocols(protocols)
 	list := make([]protocolMetadata, 0, len(protocols))
@@ -362,7 +362,7 @@ func copyProtocols(protocols []kmsg.JoinGroupRequestProtocol) []protocolMetadata
 	return list
 }
 
-// distinctProtocols returns the first of each name.
+// distinctProtocols returns the protocols without duplicates, keeping the first of each name.
 func distinctProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGroupRequestProtocol {
 	if len(protocols) < 2 {
 		return protocols

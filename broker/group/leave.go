@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// leaveEvent is a LeaveGroup, v0-v5: a member that goes, or an admin's removal of many.
+// leaveEvent is a LeaveGroup, v0-v5. Either a member leaves, or an administrator removes several members.
 type leaveEvent struct {
 	req  *kmsg.LeaveGroupRequest
 	done func(*kmsg.LeaveGroupResponse)

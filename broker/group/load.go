@@ -14,7 +14,7 @@ type loader struct {
 	timestampMs int64                          // of the record
 	unused      map[string]map[string]struct{} // keys for consumerGroup.unused, by group
 
-	skipped int64 // unreadable
+	skipped int64 // the number of records and batches that could not be read
 	failure error // of the first skipped record
 }
 
@@ -23,7 +23,7 @@ type loader struct {
 func (l *loader) load(batch []byte) error {
 	l.reader.Batch(batch, func(h *protocol.RecordBatch, r *protocol.Record) error {
 		l.timestampMs = r.Timestamp
-		l.core.position++ // of each: an offset and its tombstone may share a batch
+		l.core.position++ // per record, because an offset and its tombstone may share a batch
 		switch {
 		case h.IsControl():
 			return l.marker(h, r)
@@ -72,7 +72,7 @@ func (l *loader) record(keyBytes, value []byte, producerID int64) error {
 	case v >= keyStreamsGroup && v <= keyStreamsTopology && v != keyStreamsGroup+1:
 		load = (*loader).streams
 	case v < keyShareMember || v > keyShareInitialized:
-		return nil // of a kind that is not served; left alone
+		return nil // a record type that this broker does not support; ignore it
 	}
 	r, err := parseLoadedRecord(key.version, keyBytes, value)
 	if err != nil {
@@ -166,7 +166,7 @@ func (g *group) restore(rec *groupRecord) {
 	for i := range rec.members {
 		r := &rec.members[i]
 		if r.memberID == "" || g.member(r.memberID) != nil || r.isStatic && g.static[r.instanceID] != nil {
-			continue // none is without an id, and two of the same cannot be: the first is kept
+			continue // skip members without an id and duplicates; the first is kept
 		}
 		g.add(&member{
 			id: r.memberID, instanceID: r.instanceID, isStatic: r.isStatic,
@@ -186,8 +186,8 @@ func (g *group) restore(rec *groupRecord) {
 	g.subscribed, g.subscribedKnown = g.subscribedTopics()
 }
 
-// finish makes the loaded groups live: their members' sessions begin, and groups that
-// have grown larger than is allowed now rebalance. The actions are for the shell.
+// finish activates the loaded groups: their members' sessions start, and groups that exceed the current size limit
+// rebalance. The shell must carry out the returned actions.
 func (l *loader) finish(now instant) actions {
 	c := l.core
 	c.now, c.out = now, actions{}

@@ -30,7 +30,7 @@ func memberKey(version int16, groupID, memberID string) []byte {
 	return key
 }
 
-// tombstonesFor removes the records of these versions.
+// tombstonesFor returns a tombstone for each of the given key versions.
 func tombstonesFor(groupID, memberID string, versions ...int16) []record {
 	list := make([]record, 0, len(versions))
 	for _, v := range versions {
@@ -44,7 +44,7 @@ type loadedRecord struct {
 	version           int16
 	groupID, memberID string
 	isTombstone       bool
-	protocol.Reader   // of the value, behind its version
+	protocol.Reader   // reads the value, starting after its version
 }
 
 func parseLoadedRecord(version int16, key, value []byte) (r loadedRecord, err error) {

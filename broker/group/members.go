@@ -23,16 +23,17 @@ type set[U unit[U]] map[U]struct{}
 
 func (s set[U]) sorted() []U { return slices.SortedFunc(maps.Keys(s), U.compare) }
 
-// assignment is what a member has, or is to have. For consumers it is a set of partitions.
+// assignment is a set of units that a member owns or should own. For consumers it is a set of partitions.
 type assignment[U unit[U], S any] interface {
 	known() bool // false for the zero value
 	isEmpty() bool
 	equal(S) bool
-	// split divides the units into those that are also in wanted, and the rest. Both are new and known.
+	// split divides the units into those that are also in wanted, and the rest. Both results are new, non-zero values.
 	split(wanted S) (keep, rest S)
 	// exclusive returns the units that only one member may have at a time.
 	exclusive() set[U]
-	// give adds the units to a member that has other ones already, if they are free. It reports whether one is not.
+	// give adds the receiver's units to has, the member's current assignment, if isFree allows it. It reports whether any
+	// unit was not free, so that the member has to wait.
 	give(has S, isFree func(u U, exclusive bool) bool) (waits bool)
 }
 
@@ -67,7 +68,7 @@ func (s set[U]) give(has set[U], isFree func(U, bool) bool) (waits bool) {
 	return waits
 }
 
-// newerGroup is what a consumer or a streams group is besides its offsets.
+// newerGroup is the state of a consumer group or a streams group, apart from its offsets.
 type newerGroup interface {
 	kind() string // as ListGroups names it
 	stateName() string
@@ -77,13 +78,13 @@ type newerGroup interface {
 	mayCommit(*commitEvent) protocol.ErrorCode
 	// goLive begins the sessions of members that have been loaded.
 	goLive(c *core, g *group)
-	// removeLate removes members whose time is over, and returns how many there were and the records to write.
+	// removeLate removes members that have missed a deadline, and returns their number and the records to write.
 	removeLate(c *core, g *group) (removed int, records []record)
-	// allRecords are those of the group and of all members.
+	// allRecords returns the records of the group and of all its members.
 	allRecords(g *group) []record
 }
 
-// newer returns what the group is besides its offsets, or nil if it is a classic group.
+// newer returns the group's consumer or streams state, or nil if it is a classic group.
 func (g *group) newer() newerGroup {
 	switch {
 	case g.consumer != nil:
@@ -97,14 +98,14 @@ func (g *group) newer() newerGroup {
 // memberState is what a member waits for.
 type memberState int8
 
-// Numbers of Apache Kafka's records.
+// The values are those that Apache Kafka stores in its records.
 const (
 	memberStable     memberState = 0
 	memberMustRevoke memberState = 1 // has to give up units first
 	memberWaits      memberState = 2 // for units that others have to give up
 )
 
-// epochs that members send.
+// Special epochs that members send in heartbeats.
 const (
 	epochJoin        int32 = 0
 	epochLeave       int32 = -1
@@ -125,13 +126,13 @@ type assignee[U unit[U], S assignment[U, S]] struct {
 	assigned             S
 	revoking             S // to be given up
 	target               S
-	// since has the epoch in which each of the assigned and revoking units came to the member. It may commit
-	// offsets in that epoch and all later ones (KIP-1251).
+	// since maps each assigned or revoking unit to the epoch in which the member received it. The member may commit offsets
+	// for the unit with that epoch or any later one (KIP-1251).
 	since map[U]int32
 
 	deadlineMs int64 // end of the session
-	// reconcileDeadlineMs is by when revoking must be given up or, by a classic member, the next JoinGroup or
-	// SyncGroup must have come; 0 without.
+	// reconcileDeadlineMs is the deadline for giving up the units in revoking. For a classic member it is the deadline for
+	// its next JoinGroup or SyncGroup. It is 0 if there is none.
 	reconcileDeadlineMs int64
 }
 
@@ -172,7 +173,7 @@ func wrongEpoch(kind string, epoch, known int32) error {
 // the member has just been told to give them up.
 func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
 	switch {
-	case a.classic != nil: // its own requests set it
+	case a.classic != nil: // for a classic member, its requests set the deadline
 	case a.state != memberMustRevoke:
 		a.reconcileDeadlineMs = 0
 	case a.reconcileDeadlineMs == 0 || moved:
@@ -180,9 +181,9 @@ func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
 	}
 }
 
-// hadAll reports whether the member has owned what the offsets are of without interruption since that epoch or an earlier one.
-// Such a commit is accepted although its epoch is old (KIP-1251): the member may not have received its newest epoch
-// yet, and no other member has read the partitions since.
+// hadAll reports whether the member has owned the units of all these offsets continuously since the given epoch or an
+// earlier one. Such a commit is accepted although its epoch is old (KIP-1251): the member may not have received its newest
+// epoch yet, and no other member has read the partitions since.
 func (a *assignee[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitionOffset) U, epoch int32) bool {
 	for i := range offsets {
 		since, ok := a.since[unitOf(&offsets[i])]
@@ -237,7 +238,8 @@ func (r *roster[U, S, M]) release(m M, units S) {
 	}
 }
 
-// restore makes the members live after a load. Records of other versions do not say since when a member has its units.
+// restore rebuilds the indexes of members and owners after a load. If the records do not say in which epoch a member
+// received its units, the member's current epoch is used.
 func (r *roster[U, S, M]) restore() {
 	for _, id := range sortedKeys(r.members) {
 		m := r.members[id]
@@ -257,7 +259,7 @@ func (r *roster[U, S, M]) restore() {
 	}
 }
 
-// find returns the member that sends a heartbeat, which is not its first.
+// find returns the existing member that has sent a heartbeat. It is not used for heartbeats that join.
 func (r *roster[U, S, M]) find(groupID, memberID string, instanceID *string) (m M, err error) {
 	m, ok := r.members[memberID]
 	if instanceID != nil {
@@ -329,9 +331,9 @@ func (r *roster[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) bool {
 	return a.state != before.state || a.epoch != before.epoch || !a.assigned.equal(before.assigned)
 }
 
-// takeBack releases the units that a member got in an epoch that it does not know: the answer was lost, or the
-// member has started again. heard is the epoch that it sent. The member does not know that it has these units,
-// so it would never report that it has given them up, and no other member could get them.
+// takeBack releases the units that a member was given in an epoch that it has never seen, because the response was lost or
+// the member has restarted. The parameter heard is the epoch that the member sent. The member does not know that it owns
+// these units, so it would never report that it has given them up, and no other member could get them.
 func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
 	a := m.common()
 	if heard == a.epoch {
@@ -340,7 +342,7 @@ func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
 	has, lacks := a.assigned.split(owned)
 	known, unheard := has.exclusive(), lacks.exclusive()
 	for u := range unheard {
-		if a.since[u] <= heard { // it may be about to begin with it
+		if a.since[u] <= heard { // the member knows of this unit, and may be about to start on it
 			known[u] = struct{}{}
 			delete(unheard, u)
 		}
@@ -349,8 +351,8 @@ func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
 	a.assigned = has
 }
 
-// leaveForNow notes that a static member has left and will be back. It keeps its place and what is assigned to it, but has none
-// of the units any more that it was to give up.
+// leaveForNow records that a static member has left and will be back. The member stays in the group and keeps its
+// assignment, but the units that it was revoking are released.
 func (r *roster[U, S, M]) leaveForNow(m M) {
 	a := m.common()
 	r.release(m, a.revoking)
@@ -358,7 +360,7 @@ func (r *roster[U, S, M]) leaveForNow(m M) {
 	a.epoch, a.state, a.revoking, a.reconcileDeadlineMs = epochStaticLeave, memberStable, none, 0
 }
 
-// retarget has assign compute new targets, and returns the members whose targets have changed.
+// retarget calls assign to compute new targets, and returns the members whose targets have changed.
 func (r *roster[U, S, M]) retarget(assign func()) (changed []M) {
 	before := make(map[string]S, len(r.members))
 	for id, m := range r.members {
@@ -393,7 +395,7 @@ func (r *roster[U, S, M]) nextDeadline() (next int64) {
 	return next
 }
 
-// isSettled reports whether all members have what they are to have.
+// isSettled reports whether all members have reached their targets.
 func (r *roster[U, S, M]) isSettled() bool {
 	for _, m := range r.members {
 		if a := m.common(); a.state != memberStable || a.epoch != r.epoch {
@@ -417,8 +419,9 @@ func (r *roster[U, S, M]) checkMember(memberID string, epoch int32) protocol.Err
 	return protocol.ErrStaleMemberEpoch
 }
 
-// checkCommit checks that offsets come from a member that has what they are of. unitOf returns that. Versions of OffsetCommit
-// before 9 do not carry epochs.
+// checkCommit checks that a commit comes from a member with a valid epoch. An older epoch is valid if the member has owned
+// the units of the offsets since then; unitOf maps an offset to its unit. Versions of OffsetCommit before 9 do not carry
+// epochs.
 func (r *roster[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitionOffset) U) protocol.ErrorCode {
 	if e.transactional && e.generation < 0 && e.memberID == "" {
 		return protocol.None // TxnOffsetCommit before v3 has no member id and no generation
@@ -433,7 +436,7 @@ func (r *roster[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitionOffs
 		return protocol.ErrUnsupportedVersion
 	case e.generation == a.epoch || e.generation < a.epoch && a.hadAll(e.offsets, unitOf, e.generation):
 		return protocol.None
-	case a.classic != nil || e.transactional && e.version < 6: // these do not know the other code
+	case a.classic != nil || e.transactional && e.version < 6: // these clients do not know STALE_MEMBER_EPOCH
 		return protocol.ErrIllegalGeneration
 	}
 	return protocol.ErrStaleMemberEpoch

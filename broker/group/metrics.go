@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 )
 
-// Stats are the coordinator's counters since its start, and what it holds now. They are
-// numbers only; the broker puts names on them.
+// Stats are the coordinator's counters since its start, and its current gauges. They are plain numbers; the broker gives
+// them their metric names.
 type Stats struct {
 	coordinator.Stats
 
@@ -46,7 +46,7 @@ func (s *Stats) add(o *Stats) {
 	s.PendingMembersExpired += o.PendingMembersExpired
 }
 
-// gauges adds what the core holds.
+// gauges adds the core's current numbers of groups, members and offsets to s.
 func (c *core) gauges(s *Stats) {
 	s.Groups += len(c.groups) + len(c.shares)
 	for _, sg := range c.shares {

@@ -60,7 +60,7 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 	for _, m := range g.members {
 		code := protocol.ErrRebalanceInProgress
 		if m.join != nil && m.join.version < 8 {
-			code = protocol.ErrNotCoordinator // old clients do not expect the other one here
+			code = protocol.ErrNotCoordinator // old clients do not expect REBALANCE_IN_PROGRESS here
 		}
 		c.answerJoin(g, m, joinFailed(m.id, code))
 		c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
@@ -105,7 +105,7 @@ func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) 
 	case len(userData) > 0:
 		return "it has a custom assignor, whose user data would be lost"
 	case m.assignment == nil:
-		has = s.owned // a rebalance has not told it yet what it will have
+		has = s.owned // the member has no assignment from a rebalance yet
 	}
 	n := newConsumerMember(m.id)
 	n.instanceID, n.isStatic, n.rack, n.clientID, n.clientHost, n.rebalanceTimeoutMs = m.instanceID, m.isStatic, s.rack, m.clientID, m.clientHost, m.rebalanceTimeoutMs
@@ -204,7 +204,7 @@ func (cg *consumerGroup) classicProtocolFits(id string, protocols []protocolMeta
 	})
 }
 
-// formerTombstones remove the records of the other kinds that a group without members may have been before.
+// formerTombstones returns tombstones for the records that an empty group may have left while it was of another type.
 func (g *group) formerTombstones() []record {
 	list := []record{{key: appendGroupKey(nil, g.id)}}
 	if g.consumer == nil {

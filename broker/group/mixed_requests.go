@@ -33,7 +33,7 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	refuse := func(code protocol.ErrorCode) (joinResult, []record, protocol.ErrorCode) {
 		return joinResult{}, nil, code
 	}
-	if c.cfg.ConsumerMigration == MigrateNever { // the other policies are about groups that change as a whole
+	if c.cfg.ConsumerMigration == MigrateNever { // the other policies only restrict converting a whole group
 		return refuse(protocol.ErrInconsistentGroupProtocol)
 	}
 	id := req.MemberID
@@ -91,18 +91,18 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	m.classic = &classicSide{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
 	owned := c.withIDs(s.owned)
 	records = append(records, c.advance(g, m, e.topics, owned, changed, true)...)
-	if m.state == memberMustRevoke && cg.reconcile(m, owned, nil) { // it has given up everything before it joined
+	if m.state == memberMustRevoke && cg.reconcile(m, owned, nil) { // the member revoked everything before it joined
 		records = append(records, g.currentRecord(m))
 	}
-	m.reconcileDeadlineMs = c.now.monotonicMs + int64(m.rebalanceTimeoutMs) // by when it has to sync
+	m.reconcileDeadlineMs = c.now.monotonicMs + int64(m.rebalanceTimeoutMs) // the deadline for its SyncGroup
 	resp = joinResult{memberID: m.id, generation: m.epoch, protocolType: consumerProtocolType, protocol: protocols[0].name, hasProtocol: true}
-	if c.shouldBecomeClassic(cg) { // it has taken the place of the last one that was not
+	if c.shouldBecomeClassic(cg) { // the member has replaced the last non-classic member
 		records = append(records, c.becomeClassicWithMembers(g)...)
 	}
 	return resp, records, protocol.None
 }
 
-// takePlace gives what a static member has to the one that comes in its place.
+// takePlace removes a static member and gives its target to m, which replaces it.
 func (g *group) takePlace(m, replaced *consumerMember) []record {
 	records := g.memberTombstones(replaced.id)
 	g.consumer.remove(replaced)
@@ -135,7 +135,9 @@ func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
 	case req.Generation != m.epoch:
 		code = protocol.ErrIllegalGeneration
 	case m.epoch < g.consumer.epoch && m.state != memberMustRevoke:
-		code = protocol.ErrRebalanceInProgress // first: the member may have joined, with another protocol, when the group was a classic one
+		// This case comes before the protocol check, because the member may have joined with a different protocol while the
+		// group was still classic.
+		code = protocol.ErrRebalanceInProgress
 		c.expectJoin(m)
 	case req.ProtocolType != nil && *req.ProtocolType != consumerProtocolType, req.Protocol != nil && *req.Protocol != m.classic.protocols[0].name:
 		code = protocol.ErrInconsistentGroupProtocol
@@ -185,7 +187,7 @@ func (cg *consumerGroup) waitsForOthers(m *consumerMember) bool {
 	return false
 }
 
-// leaveConsumers is a LeaveGroup to a consumer group. An administrator removes members of both kinds by that.
+// leaveConsumers handles a LeaveGroup for a consumer group. Administrators use it to remove members of either protocol.
 func (c *core) leaveConsumers(g *group, e leaveEvent) {
 	req := e.req
 	resp := kmsg.NewPtrLeaveGroupResponse()

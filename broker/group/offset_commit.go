@@ -10,14 +10,13 @@ import (
 // partitionOffset is one offset that a request wants committed.
 type partitionOffset struct {
 	partition partitionKey
-	topicID   protocol.UUID // of a commit: the topic that was found
+	topicID   protocol.UUID // for a commit, the id of the topic that the lookup found
 	offset    offsetAndMetadata
 	code      protocol.ErrorCode // outcome
 }
 
-// commitEvent is an OffsetCommit v1-v10 or a TxnOffsetCommit, after the topics have been
-// looked at. What offsets point to becomes the core's, and carries the outcome when done
-// is called.
+// commitEvent is an OffsetCommit v1-v10 or a TxnOffsetCommit whose topics have been looked up. The core takes ownership of
+// the offsets slice, and stores each partition's outcome in it before it calls done.
 type commitEvent struct {
 	groupID    string
 	generation int32
@@ -61,7 +60,7 @@ func (c *core) commit(e commitEvent) {
 			refuse(unknownGroupCommitCode(&e))
 			return
 		}
-		// A group that only keeps offsets, of a consumer that assigns to itself.
+		// Create a group that only stores offsets, for a consumer that assigns its own partitions.
 		g = c.getOrCreate(e.groupID)
 	}
 	defer c.settle(g)
@@ -69,7 +68,7 @@ func (c *core) commit(e commitEvent) {
 	if code == protocol.None && !e.transactional && m != nil {
 		switch g.state {
 		case stateStable, statePreparingRebalance:
-			// Members may commit while the next round forms: they learn of it by heartbeat.
+			// Members may commit while a rebalance is being prepared, because they only learn of it from a heartbeat.
 			c.extendSession(m)
 		case stateCompletingRebalance:
 			code = protocol.ErrRebalanceInProgress
@@ -131,7 +130,7 @@ func (g *group) mayCommit(e *commitEvent) (*member, protocol.ErrorCode) {
 	return nil, protocol.None
 }
 
-// mayCommit is that of a consumer group with members.
+// mayCommit checks a commit to a consumer group that has members.
 func (cg *consumerGroup) mayCommit(e *commitEvent) protocol.ErrorCode {
 	return cg.checkCommit(e, func(o *partitionOffset) topicPartition { return topicPartition{o.topicID, o.partition.partition} })
 }
@@ -170,8 +169,7 @@ func setCodes(offsets []partitionOffset, code protocol.ErrorCode) {
 	}
 }
 
-// offsetWrite makes the records of all offsets that have no error. They share one piece
-// of memory.
+// offsetWrite returns a write with the records of all offsets that have no error. The records share one buffer.
 func (c *core) offsetWrite(groupID string, keyVersion int16, offsets []partitionOffset) *write {
 	size, count := 0, 0
 	for i := range offsets {
@@ -234,7 +232,7 @@ func (c *core) commitNow(g *group, w *write, e *commitEvent) {
 	c.write(w)
 }
 
-// commitPending notes the offsets under the producer until its transaction ends.
+// commitPending writes transactional offsets, and keeps them pending under the producer id until the transaction ends.
 func (c *core) commitPending(g *group, w *write, e *commitEvent) {
 	w.transactional = true
 	w.verification = e.verification

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// deleteOffsetsEvent is an OffsetDelete (KIP-496). done gets the code of the whole, and
-// offsets carry those of the partitions.
+// deleteOffsetsEvent is an OffsetDelete (KIP-496). done receives the top-level error code. The code for each partition is
+// stored in the offsets slice.
 type deleteOffsetsEvent struct {
 	groupID string
 	offsets []partitionOffset
@@ -65,8 +65,8 @@ func (g *group) holds(p partitionKey) bool {
 	return ok || g.hasPending(p)
 }
 
-// held yields all partitions with an offset, committed or on its way, in no order and some
-// of them more than once.
+// held yields every partition that has a committed or pending offset. The order is unspecified, and a partition may be
+// yielded more than once.
 func (g *group) held() iter.Seq[partitionKey] {
 	return func(yield func(partitionKey) bool) {
 		for p := range g.offsets {
@@ -89,7 +89,8 @@ func (g *group) held() iter.Seq[partitionKey] {
 	}
 }
 
-// heldPartitions returns the partitions for which held and wanted are true, sorted. It is fast if there are none.
+// heldPartitions returns, sorted, the partitions from g.held for which the function wanted returns true. It is fast if there
+// are none.
 func (g *group) heldPartitions(wanted func(partitionKey) bool) []partitionKey {
 	var list []partitionKey
 	for p := range g.held() {
@@ -149,7 +150,7 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 		c.reply(func() { e.done(protocol.ErrNonEmptyGroup) })
 		return
 	}
-	clear(g.pending) // ids without a member do not keep a group
+	clear(g.pending) // pending member ids do not keep a group alive
 	partitions := g.heldPartitions(anyPartition)
 	w := &write{}
 	for _, p := range partitions {
@@ -169,9 +170,9 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 	})
 }
 
-// removal queues a write of tombstones. When it is done, it drops the offsets whose records stand before the
-// tombstones in the log; offsets that were committed later stay. whole is true if the tombstones include the group's
-// own records.
+// removal queues a write of tombstones. When the write completes, it drops the offsets whose records precede the tombstones
+// in the log; offsets that were committed later stay. The parameter whole is true if the tombstones include the group's own
+// records.
 func (c *core) removal(g *group, w *write, partitions []partitionKey, whole bool, finish func(*core, protocol.ErrorCode)) {
 	if whole {
 		w.records = append(w.records, g.unwritten...)
@@ -196,7 +197,7 @@ func (c *core) removal(g *group, w *write, partitions []partitionKey, whole bool
 	c.writeParts(w)
 }
 
-// dropOffset forgets the offset of a partition as of a position in the log.
+// dropOffset removes the committed and pending offsets of a partition whose records precede the given position.
 func (c *core) dropOffset(g *group, p partitionKey, position int64) {
 	if o, ok := g.offsets[p]; ok && o.position < position {
 		delete(g.offsets, p)

@@ -22,7 +22,7 @@ type oldOffsets interface {
 	SetConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition, offsets []int64) []error
 }
 
-// oldOffsetsTimeout is how long a client waits for offsets while their store is away.
+// oldOffsetsTimeout is how long a request waits while the store of these offsets is unavailable.
 const oldOffsetsTimeout = 30 * time.Second
 
 // commitOldOffsets answers OffsetCommit v0 for a client that may read the group.

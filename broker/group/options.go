@@ -60,8 +60,8 @@ type GroupSettings struct {
 	ConsumerSessionTimeout, ConsumerHeartbeatInterval time.Duration
 	ShareSessionTimeout, ShareHeartbeatInterval       time.Duration
 	StreamsSessionTimeout, StreamsHeartbeatInterval   time.Duration
-	StreamsTaskOffsetInterval                         time.Duration // how often members report how far the state of their tasks is
-	StreamsRecoveryLag                                int64         // records that the state of a task may lack when it moves
+	StreamsTaskOffsetInterval                         time.Duration // how often members report the offsets of their tasks' state
+	StreamsRecoveryLag                                int64         // by how many records a task's state may lag when the task moves
 	StreamsInitialDelay                               time.Duration // how long an empty group waits for more members after its first
 	StreamsStandbys                                   int           // copies of the state of each task
 	StreamsTags                                       []string      // client tags that members must have
@@ -84,8 +84,8 @@ type Options struct {
 	Config  Config
 	Storage coordinator.Storage // __consumer_offsets; required
 	Shares  ShareStates         // required for share groups
-	Logger  *slog.Logger        // discards
-	Clock   *clock.Clock        // the system's
+	Logger  *slog.Logger        // default: discard
+	Clock   *clock.Clock        // default: the system clock
 }
 
 // Kafka's defaults.

@@ -27,8 +27,8 @@ func (e *topicsDeletedEvent) isAbout(p partitionKey, o *offsetAndMetadata) bool 
 	return deleted || o.topicID.IsZero()
 }
 
-// hasPendingOfNewTopic reports whether an open transaction has an offset of a new topic with the name of a deleted one. The
-// coordinator before may have known that topic earlier than this broker.
+// hasPendingOfNewTopic reports whether an open transaction has an offset for a new topic with the same name as a deleted
+// one. This can happen if the previous coordinator learned of the new topic earlier than this broker.
 func (e *topicsDeletedEvent) hasPendingOfNewTopic(g *group, p partitionKey) bool {
 	for _, offsets := range g.transactions {
 		for _, o := range offsets[p] {
@@ -50,7 +50,8 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 			if !contains(e.names, p.topic) || ok && !e.isAbout(p, &o.offsetAndMetadata) {
 				return false
 			}
-			// A tombstone would take the offset of the transaction too. The old offset is left to removeOrphans.
+			// A tombstone would also delete the transaction's offset for the new topic. In that case only mark the old
+			// offset, and let removeOrphans remove it later.
 			isKept := e.hasPendingOfNewTopic(g, p)
 			if isKept && ok {
 				o.topicGone = true
@@ -81,7 +82,7 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 	}
 }
 
-// removeGone removes offsets whose topics are gone. Until that is written they are marked.
+// removeGone removes offsets whose topics are gone. Until the tombstones are written, the offsets are marked with topicGone.
 func (c *core) removeGone(g *group, partitions []partitionKey) {
 	newest := c.position // later offsets are of a new topic
 	mark := func() {
@@ -95,7 +96,7 @@ func (c *core) removeGone(g *group, partitions []partitionKey) {
 	mark()
 	c.removeOffsets(g, partitions, func(_ *core, code protocol.ErrorCode) {
 		if !standsInLog(code) {
-			mark() // also those that were being committed
+			mark() // also mark offsets whose commit was in flight
 		}
 	})
 }

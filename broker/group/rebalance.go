@@ -79,7 +79,7 @@ func (c *core) completeJoin(g *group) {
 	}
 	g.compact()
 	if len(g.members) > 0 && !g.electJoinedLeader() {
-		// Only silent static members are left. Their sessions end sooner or later.
+		// Only static members that have not rejoined are left. Wait again; their sessions will expire eventually.
 		g.joinDeadlineMs = c.now.monotonicMs + max(g.rebalanceTimeoutMs(), 1)
 		return
 	}
@@ -89,8 +89,8 @@ func (c *core) completeJoin(g *group) {
 		g.protocol, g.hasProtocol = "", false
 		g.subscribed, g.subscribedKnown = g.subscribedTopics()
 		c.setState(g, stateEmpty)
-		// If this write fails, a restart finds the generation before, whose members are
-		// gone and time out. Nothing to do about it.
+		// If this write fails, the next coordinator loads the previous generation. Its members are gone and will time out,
+		// so the error needs no handling.
 		c.writeGroup(g, nil, func(*core, protocol.ErrorCode) {})
 		return
 	}
@@ -128,7 +128,7 @@ func (c *core) expireSync(g *group) {
 	}
 	for _, m := range g.members {
 		if m.pendingSync {
-			// A static one may have come back, with the record of that still being written.
+			// A static member may have rejoined, and its JoinGroup may still be waiting for the group record to be written.
 			c.answerJoin(g, m, joinFailed("", protocol.ErrUnknownMemberID))
 			c.answerSync(m, syncResult{code: protocol.ErrUnknownMemberID})
 			g.unlink(m)
@@ -147,8 +147,8 @@ func (c *core) removeMembers(g *group, members []*member, code protocol.ErrorCod
 	g.compact()
 }
 
-// removeMember is removeMembers for one of several; the caller compacts the group after
-// the last, and until then looks for members by their ids only.
+// removeMember removes one member, as a step of removing several. The caller must call g.compact after the last one. Until
+// then g.members may contain removed members, so members must be looked up by id.
 func (c *core) removeMember(g *group, m *member, code protocol.ErrorCode) {
 	c.answerJoin(g, m, joinFailed("", code))
 	c.answerSync(m, syncResult{code: code})
@@ -164,7 +164,7 @@ func (c *core) extendSession(m *member) {
 	m.deadlineMs = c.now.monotonicMs + int64(m.sessionTimeoutMs)
 }
 
-// writeGroup writes the current record of the group. finish gets the error code for members.
+// writeGroup writes the current record of the group. finish receives the error code to send to members.
 func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func(*core, protocol.ErrorCode)) {
 	rec := g.record(assignment)
 	records := append(g.unwritten, record{key: appendGroupKey(nil, g.id), value: appendGroupValue(nil, &rec)})

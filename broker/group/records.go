@@ -17,16 +17,16 @@ const (
 	keyOffsetCommit  int16 = 1 // the same
 	keyGroupMetadata int16 = 2 // state of a classic group
 
-	// keyZooKeeperOffset is ours: an offset committed with OffsetCommit v0, which Apache
-	// kept in ZooKeeper, apart from all others. Key and value look like those of an offset
-	// commit. Apache's coordinators skip key versions that they do not know, with a warning,
-	// and compaction keeps them, so the records survive a stay under Apache.
+	// keyZooKeeperOffset is specific to this broker. It holds an offset committed with OffsetCommit v0, which Apache Kafka
+	// kept in ZooKeeper, separately from all other offsets. Key and value have the format of an offset commit. Apache
+	// Kafka's coordinators skip unknown key versions with a warning, and compaction keeps the records, so they survive if
+	// the cluster runs on Apache Kafka for a while.
 	keyZooKeeperOffset int16 = 0x4230
 )
 
-// Versions of record values that are written: the highest that every Apache back to 2.1
-// reads, as Apache itself did up to 4.2. Version 4 of both is flexible. Offsets are written in it
-// where their topic ids are kept, see [Config.TopicIDs].
+// Versions of the record values that this broker writes. Like Apache Kafka up to 4.2, it writes the highest versions that
+// every release since 2.1 can read. Version 4 of both offsets and groups is flexible. Offsets use version 4 if their topic
+// id is stored, see [Config.TopicIDs].
 const (
 	offsetValueWithExpiry int16 = 1 // the one version with an expiry time
 	offsetValue           int16 = 3
@@ -142,7 +142,7 @@ func appendOffsetValue(dst []byte, o *offsetAndMetadata) []byte {
 	case offsetValueWithExpiry:
 		dst = be.AppendUint64(dst, uint64(o.expireTimestampMs))
 	case offsetValueWithTopic:
-		dst = append(dst, 1, 0, byte(len(o.topicID))) // one field, with the number 0
+		dst = append(dst, 1, 0, byte(len(o.topicID))) // one tagged field, with tag 0
 		dst = append(dst, o.topicID[:]...)
 	}
 	return dst
@@ -211,8 +211,8 @@ func appendBytes(dst, b []byte) []byte {
 	return append(protocol.AppendBytesLength(dst, false, len(b)), b...)
 }
 
-// memberMinBytes is the least a member takes in any version: five or more lengths and two
-// integers, in the flexible form the shortest.
+// memberMinBytes is the minimum encoded size of a member in any version: at least five lengths and two integers. The
+// flexible form is the shortest.
 const memberMinBytes = 14
 
 // parseGroupValue reads a GroupMetadataValue v0-v4.

@@ -27,7 +27,7 @@ func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchReques
 	done(resp)
 }
 
-// fetchOne serves the versions that ask for one group, in terms of those that ask for many.
+// fetchOne serves the versions that request a single group, by converting to and from the multi-group format.
 func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *named, resp *kmsg.OffsetFetchResponse) {
 	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil || req.Version < 2 { // null, for all topics, came with v2
@@ -38,7 +38,7 @@ func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter,
 	}
 	var out kmsg.OffsetFetchResponseGroup
 	c.fetchGroup(req, &asked, groups, topics, again, &out)
-	if out.ErrorCode != 0 && req.Version < 2 { // no place for it but the partitions
+	if out.ErrorCode != 0 && req.Version < 2 { // v0 and v1 have no top-level error code, so set it on each partition
 		for i := range asked.Topics {
 			t := kmsg.OffsetFetchResponseGroupTopic{Topic: asked.Topics[i].Topic}
 			for _, p := range asked.Topics[i].Partitions {
@@ -91,7 +91,7 @@ func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 }
 
 func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *named, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
-	found := make([]Topic, len(asked.Topics)) // looked up without the lock: it is the caller's code
+	found := make([]Topic, len(asked.Topics)) // looked up without the lock, because topics runs the caller's code
 	for i := range asked.Topics {
 		found[i] = lookUp(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
 	}
@@ -136,7 +136,7 @@ func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, top
 	}
 	var partitions []partitionKey
 	var offsets []fetched
-	var ids []protocol.UUID // of the topics that the offsets are of
+	var ids []protocol.UUID // the topic id stored with each offset
 	code := c.read(groupID, func(core *core) {
 		g := core.groups[groupID]
 		partitions = g.committedPartitions()
@@ -168,7 +168,7 @@ func (t *Topic) shown(version int16) bool {
 	return t.Err != protocol.ErrTopicAuthorizationFailed && (version < 10 || !t.ID.IsZero())
 }
 
-// fetchedOverhead is about what a partition takes in an answer besides its metadata.
+// fetchedOverhead is the approximate size of a partition in the response, excluding its metadata.
 const fetchedOverhead = 64
 
 func fetchedPartition(partition int32, f fetched) kmsg.OffsetFetchResponseGroupTopicPartition {

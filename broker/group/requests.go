@@ -20,8 +20,8 @@ func (c *Coordinator) JoinGroup(rc RequestContext, req *kmsg.JoinGroupRequest, t
 	}
 }
 
-// SyncGroup serves SyncGroup v0-v5. From v5 on the protocol's type and name must be given;
-// a caller that authorizes wants to ask [SyncGroupLacksProtocol] first, as Apache does.
+// SyncGroup serves SyncGroup v0-v5. Since v5 the request must include the protocol type and name. To match Apache Kafka, the
+// caller should check [SyncGroupLacksProtocol] before it authorizes the request.
 func (c *Coordinator) SyncGroup(rc RequestContext, req *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	code := protocol.ErrInvalidGroupID
 	switch {
@@ -30,7 +30,7 @@ func (c *Coordinator) SyncGroup(rc RequestContext, req *kmsg.SyncGroupRequest, d
 	case req.Group != "":
 		code = c.Do(req.Group, syncEvent{req: req, done: done})
 		if code == protocol.ErrCoordinatorLoadInProgress {
-			// Old clients do not expect it here; this one makes them join again.
+			// Old clients do not expect COORDINATOR_LOAD_IN_PROGRESS here. REBALANCE_IN_PROGRESS makes them rejoin.
 			code = protocol.ErrRebalanceInProgress
 		}
 	}
@@ -87,7 +87,7 @@ type offsetSlots struct {
 	codes   []*int16
 }
 
-// add takes an offset, or refuses it if there is no such partition.
+// add appends an offset to the list. If the topic has an error or lacks the partition, it sets *code instead.
 func (s *offsetSlots) add(topic *Topic, partition int32, code *int16, o offsetAndMetadata) {
 	if refused := topic.partitionCode(partition); refused != protocol.None {
 		*code = int16(refused)
@@ -209,7 +209,7 @@ func VerificationCode(code protocol.ErrorCode, version int16) protocol.ErrorCode
 // txnCode gives old producers the codes that they know.
 func txnCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	if code == protocol.ErrConcurrentTransactions && version < 5 {
-		code = protocol.ErrCoordinatorLoadInProgress // after which they come again, too
+		code = protocol.ErrCoordinatorLoadInProgress // old producers retry after this code too
 	}
 	switch {
 	case code == protocol.ErrCoordinatorLoadInProgress && version < 2:
@@ -220,7 +220,7 @@ func txnCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	return code
 }
 
-// lookUp asks for a topic in the way that the version names it.
+// lookUp looks up a topic by id or by name, depending on which of them the request version uses.
 func lookUp(topics TopicLookup, byID bool, name string, id protocol.UUID) Topic {
 	if byID {
 		return topics("", id)
@@ -280,8 +280,7 @@ func (c *Coordinator) OffsetDelete(rc RequestContext, req *kmsg.OffsetDeleteRequ
 	}
 }
 
-// DeleteGroups serves DeleteGroups v0-v2. A group named twice is deleted and answered for
-// once.
+// DeleteGroups serves DeleteGroups v0-v2. A group that is listed twice is deleted once and appears once in the response.
 func (c *Coordinator) DeleteGroups(rc RequestContext, req *kmsg.DeleteGroupsRequest, groups GroupFilter, done func(*kmsg.DeleteGroupsResponse)) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	resp.Version = req.Version
@@ -324,9 +323,8 @@ func (f GroupFilter) check(groupID string) protocol.ErrorCode {
 	return f(groupID)
 }
 
-// DescribeGroups serves DescribeGroups v0-v6. operations is asked for the authorized
-// operations field of groups without error, or 69, if the request wants it; nil leaves it
-// unset.
+// DescribeGroups serves DescribeGroups v0-v6. If the request asks for authorized operations, the function operations is
+// called for each group that has no error. If operations is nil, the field stays unset.
 func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroupsRequest, groups GroupFilter, operations func(groupID string) int32, done func(*kmsg.DescribeGroupsResponse)) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = req.Version
@@ -363,8 +361,8 @@ func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroups
 	done(resp)
 }
 
-// ListGroups serves ListGroups v0-v5. Groups that the filter refuses are left out. The
-// filters of the request may be in any case.
+// ListGroups serves ListGroups v0-v5. Groups that the GroupFilter rejects are left out. The state and type filters of the
+// request are case-insensitive.
 func (c *Coordinator) ListGroups(rc RequestContext, req *kmsg.ListGroupsRequest, groups GroupFilter, done func(*kmsg.ListGroupsResponse)) {
 	resp := kmsg.NewPtrListGroupsResponse()
 	resp.Version = req.Version

@@ -7,22 +7,23 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// saved says how much of a group's state is written. The state in memory is changed first and its records are written after
-// that, but the next coordinator knows only what is written. A member must not be told more than that: the next coordinator
-// could give the same partition to another member.
+// saved tracks how much of a group's state has been written. The state changes in memory first and its records are written
+// afterwards, but the next coordinator knows only what was written. A member must not be told anything beyond that, or the
+// next coordinator could give the same partition to another member.
 //
-// So each answer that is made from the state goes through core.save, also if it adds no records. It waits until everything is
-// replicated that the state was made of. If some of that could not be written, the answer is an error, and the next one
-// writes the whole state first.
+// So every response that is derived from the state goes through core.save, even if it adds no records. core.save waits until
+// all records behind the state are replicated. If one of them could not be written, the response is an error, and the next
+// save writes the whole state first.
 type saved struct {
-	position  int64    // of the newest write of the state among all writes of the core
-	unsaved   bool     // a write has failed: the next one has everything
-	unwritten []record // tombstones whose write has failed, of members and of what the group was before
+	position  int64    // core.position of the newest write of this state
+	unsaved   bool     // a write has failed, so the next one must contain the whole state
+	unwritten []record // tombstones whose write failed: of members, or of the group's former type
 	failures  int      // writes of the state that have failed
 }
 
-// save writes records of a state, which has changed already, and calls finish when these and all earlier ones are replicated:
-// at once if they are. all returns the records of the whole state, with the tombstones that it gets; nil if there is no more to write.
+// save writes the records for a change that has already been made in memory. It calls finish when these records and all
+// earlier ones are replicated, which may be immediately. After a failed write it calls the function all, which returns the
+// records of the whole state together with the given tombstones. all may be nil if there is nothing more to write.
 func (c *core) save(s *saved, records []record, all func(tombstones []record) []record, finish func(protocol.ErrorCode)) {
 	removed, put := records, c.write
 	switch {
@@ -41,17 +42,17 @@ func (c *core) save(s *saved, records []record, all func(tombstones []record) []
 			s.unsaved, s.unwritten = true, append(s.unwritten, tombstonesOf(removed)...)
 			s.failures++
 		case code == protocol.None && s.failures != failures:
-			code = protocol.ErrCoordinatorNotAvailable // these records stand in the log, and earlier ones do not
+			code = protocol.ErrCoordinatorNotAvailable // these records are in the log, but an earlier write failed
 		}
 		finish(code)
 	}})
 	s.position = c.position
 }
 
-// saveMembers is save for a consumer or streams group, and settles it.
+// saveMembers calls save for a consumer or streams group, and then calls settle.
 func (c *core) saveMembers(g *group, records []record, finish func(protocol.ErrorCode)) {
 	all := g.allRecords
-	if g.newer() == nil { // it has just become a classic group, whose record is always whole
+	if g.newer() == nil { // it has just become a classic group, whose one record holds the whole state
 		all = nil
 	}
 	waits := false
@@ -67,8 +68,8 @@ func (c *core) saveMembers(g *group, records []record, finish func(protocol.Erro
 	c.settle(g)
 }
 
-// answerMember answers a request of a member of a consumer or streams group when everything that the answer is made of is
-// replicated. An error is answered at once.
+// answerMember answers a request from a member of a consumer or streams group, once all the state that the answer depends on
+// is replicated. An error is answered immediately.
 func (c *core) answerMember(groupID string, records []record, err error, answer func(error)) {
 	g := c.groups[groupID]
 	if err != nil {
@@ -86,12 +87,13 @@ func (c *core) answerMember(groupID string, records []record, err error, answer 
 	})
 }
 
-// allRecords are those of a consumer or streams group, after tombstones, also of what it may have been before.
+// allRecords returns the whole state of a consumer or streams group. The records are preceded by tombstones for the group's
+// possible former types, and by the given tombstones.
 func (g *group) allRecords(tombstones []record) []record {
 	return slices.Concat(g.formerTombstones(), tombstones, g.newer().allRecords(g))
 }
 
-// noteUnwritten keeps the tombstones of a write that has failed. The next record of the group takes them along.
+// noteUnwritten keeps the tombstones of a failed write, so that the group's next write includes them.
 func (s *saved) noteUnwritten(records []record) {
 	s.unwritten = append(s.unwritten, tombstonesOf(records)...)
 }

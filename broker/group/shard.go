@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// shard is the [coordinator.Machine] for one partition of __consumer_offsets: the core with its groups, and what the core does
-// not know, which is clocks and the states of share groups.
+// shard is the [coordinator.Machine] for one partition of __consumer_offsets. It is the shell around the core: it connects
+// the core to clocks and to the stored states of share groups, which the core cannot access itself.
 type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *write]
@@ -30,7 +30,7 @@ func (s *shard) Load(batch []byte) error { return s.load(batch) }
 
 // Begin implements [coordinator.Machine].
 func (s *shard) Begin() (coordinator.Loaded, machineActions) {
-	s.stats = Stats{} // an offset that is loaded has been counted before
+	s.stats = Stats{} // loaded offsets were already counted when they were committed
 	a := s.act(s.finish(s.coordinator.now()))
 	return coordinator.Loaded{Keys: len(s.core.groups), Skipped: s.skipped, Failure: s.failure}, a
 }

@@ -18,22 +18,23 @@ type shareGroup struct {
 	roster[topicPartition, partitionSet, *shareMember] // without owners: several members may read a partition
 
 	topics        map[string]subscribedTopic
-	topicsVersion int64 // of Topics when topics was made
+	topicsVersion int64 // Topics.Version at the time when the topics map was built
 
-	// initialized are the partitions that have a state from which members can go on.
+	// initialized holds the partitions that have a stored share state, so that members can consume them.
 	initialized partitionSet
-	topicNames  map[protocol.UUID]string // of initialized
+	topicNames  map[protocol.UUID]string // the names of the topics in the initialized set
 
-	// failedResets are partitions that were to begin at ResetOffset, and could not be initialized in the last attempt. They
-	// are not stored: the next coordinator takes them for added ones, which delivers more records and never fewer.
+	// failedResets holds the partitions that should start at ResetOffset, but whose last initialization failed. The set is
+	// not stored. The next coordinator may treat them as newly added partitions, which can deliver more records but never
+	// fewer.
 	failedResets partitionSet
 
-	// removing are topics by name whose states are being removed, or may be left from a removal that did not succeed. Their
-	// partitions are not initialized.
+	// removing maps id to name for the topics whose states are being removed, or may be left over from a failed removal.
+	// Their partitions are not in the initialized set.
 	removing map[protocol.UUID]string
 
 	work       *shareWork       // under way, or nil
-	waiting    []shareHeartbeat // for partitions to be initialized
+	waiting    []shareHeartbeat // heartbeats that wait for partitions to be initialized
 	incomplete bool             // partitions that members are subscribed to have no state
 	unassigned bool             // members, topics or partitions with a state have changed since the last assignment
 
@@ -43,7 +44,7 @@ type shareGroup struct {
 
 // shareMember is one member of a share group.
 type shareMember struct {
-	assignee[topicPartition, partitionSet] // assigned is what it was told last
+	assignee[topicPartition, partitionSet] // its field assigned is the assignment last sent to the member
 
 	names []string // subscribed, sorted
 }
@@ -54,8 +55,8 @@ func newShareMember(id string) *shareMember {
 	return m
 }
 
-// ResetOffset, as the start offset of a SharedPartition, stands for what the group's setting
-// share.auto.offset.reset says.
+// ResetOffset is a special start offset for a SharedPartition: the group's share.auto.offset.reset setting decides where to
+// start.
 const ResetOffset int64 = -2
 
 // SharedPartition is a partition that a share group begins to read.
@@ -96,7 +97,7 @@ type shareWork struct {
 	partitions []SharedPartition
 	begun      bool // the states may have been changed
 
-	// finish is called once when the change is done. If the coordinator resigns before, abandon is called instead.
+	// finish is called once, when the change is done. If the coordinator resigns first, abandon is called instead.
 	finish  func(c *core, sg *shareGroup, w *shareWork, errs []error)
 	abandon func()
 }
@@ -107,7 +108,7 @@ type shareWorkedEvent struct {
 	errs []error // by partition
 }
 
-const firstShareEpoch = 1 // of each roster
+const firstShareEpoch = 1 // the initial epoch of every roster
 
 func newShareGroup(id string) *shareGroup {
 	sg := &shareGroup{id: id, initialized: partitionSet{}, topicNames: map[protocol.UUID]string{}, removing: map[protocol.UUID]string{}, topicsVersion: -1}
@@ -142,8 +143,8 @@ func (sg *shareGroup) lookUpTopics(topics Topics) (changed bool) {
 
 // uninitialized lists the partitions that members are subscribed to and that have no state yet.
 //
-// If the group has states of a topic, its other partitions were added since, and begin at offset 0 (KIP-932). At the log end
-// the group would miss the records that were written before a heartbeat found the partition.
+// If the group already has states for a topic, the topic's other partitions were added later, and start at offset 0
+// (KIP-932). If they started at the log end, the group would miss the records written before a heartbeat discovered them.
 func (sg *shareGroup) uninitialized() (missing []SharedPartition) {
 	begun := map[protocol.UUID]bool{}
 	for p := range sg.initialized {
@@ -201,8 +202,8 @@ func (sg *shareGroup) assign() {
 	}
 }
 
-// leastRead finds the partition of some topics that has the fewest readers; of equals one that the
-// member has already.
+// leastRead returns the initialized partition of the given topics that has the fewest readers. In a tie it prefers a
+// partition that the member already has.
 func (sg *shareGroup) leastRead(topics []subscribedTopic, readers map[topicPartition]int, has partitionSet) (best topicPartition, ok bool) {
 	better := func(p topicPartition) bool {
 		if readers[p] != readers[best] {
@@ -297,7 +298,8 @@ func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
 				c.stats.GroupDeletions++
 				c.stats.GroupsRemoved++
 			}
-			if !standsInLog(code) && c.shares[sg.id] == nil && c.groups[sg.id] == nil { // it is still there, but has no states
+			if !standsInLog(code) && c.shares[sg.id] == nil && c.groups[sg.id] == nil {
+				// The group still exists, but its states are gone.
 				sg.unsaved = true
 				c.shares[sg.id] = sg
 			}
@@ -337,7 +339,7 @@ func (c *core) removeStates(sg *shareGroup, partitions []SharedPartition, abando
 		}})
 }
 
-// unloadShares answers all that wait for a share group.
+// unloadShares answers all requests that are waiting on a share group.
 func (c *core) unloadShares(sg *shareGroup) {
 	for _, e := range sg.waiting {
 		c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, protocol.ErrNotCoordinator)) })
@@ -372,7 +374,8 @@ func (c *core) startShareWork(sg *shareGroup, records []record, w *shareWork) {
 		w.begun = true
 		c.out.shareWork = append(c.out.shareWork, w)
 	}
-	if sg.epoch == firstShareEpoch && len(records) == 0 { // also a group that is not there begins in it
+	if sg.epoch == firstShareEpoch && len(records) == 0 {
+		// A group without records starts in this epoch too, so there is nothing to write.
 		begin(protocol.None)
 		return
 	}

@@ -125,7 +125,7 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 	waiting := sg.waiting
 	sg.waiting = nil
 	var records []record
-	if sg.unassigned { // else the same partitions have failed again
+	if sg.unassigned { // otherwise the same partitions have failed again, and nothing has changed
 		records = append(c.reassignShares(sg), sg.initializedRecord())
 	}
 	for i := range waiting {

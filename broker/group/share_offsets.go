@@ -10,7 +10,7 @@ type shareOffsetsEvent struct {
 	groupID    string
 	remove     bool
 	partitions []SharedPartition // all of a topic's if it is removed
-	// done gets why nothing was done, or the outcome of each partition.
+	// done receives either an error for the whole request, or the outcome for each partition.
 	done func(err error, errs []error)
 }
 

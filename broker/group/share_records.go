@@ -20,7 +20,7 @@ const (
 
 func (sg *shareGroup) groupRecords() []record {
 	epoch := binary.BigEndian.AppendUint32(make([]byte, 2, 16), uint32(sg.epoch))
-	group := append(epoch[:6:6], make([]byte, 9)...) // a hash of the topics, which Apache Kafka makes anew
+	group := append(epoch[:6:6], make([]byte, 9)...) // an empty hash of the topics, which Apache Kafka recomputes
 	return []record{{memberKey(keyShareGroup, sg.id, ""), group}, {memberKey(keyShareTargetEpoch, sg.id, ""), append(epoch[:6:6], 0)}}
 }
 
@@ -42,7 +42,7 @@ func (sg *shareGroup) targetRecord(m *shareMember) record {
 func (sg *shareGroup) currentRecord(m *shareMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 64), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
-	v = append(v, 0) // stable, always
+	v = append(v, 0) // the member state, always stable
 	return record{memberKey(keyShareCurrent, sg.id, m.id), append(appendPartitions(v, m.assigned), 0)}
 }
 
@@ -78,7 +78,7 @@ func (sg *shareGroup) memberTombstones(id string) []record {
 	return tombstonesFor(sg.id, id, keyShareCurrent, keyShareTargetOfMember, keyShareMember)
 }
 
-// tombstones remove a group without members.
+// tombstones returns the tombstones that delete a group without members.
 func (sg *shareGroup) tombstones() []record {
 	return slices.Concat(sg.unwritten, tombstonesFor(sg.id, "", keyShareTargetEpoch, keyShareInitialized, keyShareGroup))
 }
@@ -135,8 +135,8 @@ func (l *loader) share(r *loadedRecord) error {
 	return r.Err()
 }
 
-// readInitialized reads the partitions that have a state. Those that were being initialized when the
-// record was written have none that counts.
+// readInitialized reads the partitions that have a state. Partitions that were still being initialized when the record was
+// written are treated as having none.
 func (sg *shareGroup) readInitialized(r *protocol.Reader) error {
 	initialized, names := partitionSet{}, map[protocol.UUID]string{}
 	for _, counts := range []bool{false, true} {

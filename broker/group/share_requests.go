@@ -42,7 +42,7 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 		out.GroupState, out.GroupEpoch, out.AssignmentEpoch, out.Assignor = sg.state().String(), sg.epoch, sg.epoch, "simple"
 		members := make([]shareMember, 0, len(sg.members))
 		for _, memberID := range sortedKeys(sg.members) {
-			members = append(members, *sg.members[memberID]) // its sets are replaced, not changed
+			members = append(members, *sg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
 		}
 		return func() (size int) {
 			for i := range members {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// taskID names a task of a Kafka Streams application (KIP-1071): the work of one of its subtopologies on one
-// partition of the topics that this reads.
+// taskID identifies a task of a Kafka Streams application (KIP-1071): the work of one subtopology on one partition of its
+// input topics.
 type taskID struct {
 	subtopology string
 	partition   int32
@@ -64,15 +64,15 @@ type streamsGroup struct {
 	topology *streamsTopology
 
 	plan          streamsPlan // what the topology needs
-	topicsVersion int64       // of Topics when plan was made
-	standbys      int         // copies of each state that were wanted then
-	outdated      bool        // the targets are not for these members and this plan
-	delayUntilMs  int64       // the first assignment waits for more members until then; 0 without
+	topicsVersion int64       // Topics.Version at the time when the plan was made
+	standbys      int         // the number of standby replicas configured at that time
+	outdated      bool        // the members or the plan have changed since the targets were computed
+	delayUntilMs  int64       // the first assignment waits for more members until then; 0 for no delay
 
 	description *kmsg.TopologyDescription // of the topology, as a member has sent it; not stored
 
 	endpointEpoch int32  // raised when members get or lose tasks; members that query the state of others then get the new endpoints
-	shutdownBy    string // the member that asked all to stop
+	shutdownBy    string // the member that requested a shutdown of the whole application
 }
 
 // streamsMember is one member of a streams group.

@@ -105,7 +105,7 @@ func (sg *streamsGroup) assignStandbys(standbys int, tasks []taskID, members []*
 				}
 			}
 			if best == nil {
-				break // there are not so many processes
+				break // there are too few processes for more standbys
 			}
 			next[best].standby[t], used[best.processID] = struct{}{}, true
 		}

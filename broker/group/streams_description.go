@@ -63,7 +63,7 @@ func (c *core) describeStreams(e streamsDescriptionEvent) {
 	c.reply(func() { e.done(err) })
 }
 
-// describeTopology adds the description to an answer and returns about how large it is.
+// describeTopology adds the topology description to the response and returns its approximate size.
 func (sg *streamsGroup) describeTopology(out *kmsg.StreamsGroupDescribeResponseGroup) (size int) {
 	if out.TopologyDescriptionStatus = descriptionNotStored; sg.description == nil {
 		return 0
@@ -77,7 +77,7 @@ func (sg *streamsGroup) describeTopology(out *kmsg.StreamsGroupDescribeResponseG
 	return size
 }
 
-// missingTags lists those of the tags that a member does not have.
+// missingTags returns the required tags that the member lacks.
 func (m *streamsMember) missingTags(required []string) (missing []string) {
 	for _, tag := range required {
 		if !slices.ContainsFunc(m.tags, func(t clientTag) bool { return t.key == tag }) {

@@ -210,7 +210,8 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	if sg.topology != nil && !topology.equal(sg.topology) {
 		sg.description = nil
 	}
-	if len(sg.members) == 0 || !topology.equal(sg.topology) { // without members, a deletion of the group may be on its way to the log
+	if len(sg.members) == 0 || !topology.equal(sg.topology) {
+		// If it is empty, a deletion of the group may be in flight: write the topology again.
 		sg.topology, sg.topicsVersion = topology, -1
 		records = append(records, g.topologyRecords()...)
 	}
@@ -285,7 +286,7 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 			"Missing required client tags for rack-aware standby assignment: %v. Configure them via 'client.tag.<tagKey>' in your Streams config.", missing)})
 	}
 	resp.TopologyDescriptionRequired = c.cfg.StreamsDescriptions && sg.description == nil
-	if sg.outdated { // it has nothing to do until then
+	if sg.outdated { // the member is waiting for the assignment, so let it ask again soon
 		soon := int32(streamsImpatienceMs)
 		if sg.plan.ready() {
 			soon = int32(max(wait, 1))
@@ -335,7 +336,7 @@ func (sg *streamsGroup) targetsFit() bool {
 	return len(tasks) == len(targeted) && copies == 0
 }
 
-// mayCommit is that of a streams group with members.
+// mayCommit checks a commit to a streams group that has members.
 func (sg *streamsGroup) mayCommit(e *commitEvent) protocol.ErrorCode {
 	return sg.checkCommit(e, func(o *partitionOffset) taskID {
 		return taskID{sg.topology.readers[o.partition.topic], o.partition.partition}
@@ -467,7 +468,8 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 	}
 	if g.streams.plan.ready() {
 		records = append(records, c.reassignTasks(g, c.cfg.settings(g.id).StreamsStandbys)...)
-	} else if g.streams.outdated = true; len(g.streams.members) == 0 { // its newest record says since when it is empty
+	} else if g.streams.outdated = true; len(g.streams.members) == 0 {
+		// The newest record's timestamp marks when the group became empty.
 		records = append(records, g.streamsGroupRecords()...)
 	}
 	g.showStreams()

@@ -24,9 +24,9 @@ const (
 func (g *group) streamsGroupRecords() []record {
 	sg := g.streams
 	epoch := binary.BigEndian.AppendUint32(make([]byte, 2, 32), uint32(sg.epoch))
-	group := append(epoch[:6:6], make([]byte, 8)...) // a hash of the topics, which Apache Kafka makes anew
+	group := append(epoch[:6:6], make([]byte, 8)...) // an empty hash of the topics, which Apache Kafka recomputes
 	if sg.topology != nil && sg.plan.ready() {
-		group = append(group, 1, 0, 4) // one field, with the number 0: the epoch of the topology that has been validated
+		group = append(group, 1, 0, 4) // one tagged field, tag 0: the epoch of the validated topology
 		group = binary.BigEndian.AppendUint32(group, uint32(sg.topology.epoch))
 	} else {
 		group = append(group, 0)
@@ -62,12 +62,12 @@ func (g *group) streamsTargetRecord(m *streamsMember) record {
 func (g *group) streamsCurrentRecord(m *streamsMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 128), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
-	v = append(v, byte(m.state)+1) // consumer groups count from 0
+	v = append(v, byte(m.state)+1) // streams records number the states from 1, consumer records from 0
 	v = appendTasks(appendTasks(v, m.assigned), m.revoking)
 	return record{memberKey(keyStreamsCurrent, g.id, m.id), append(v, 0)}
 }
 
-// appendTasks writes active, standby and warm-up tasks. There are none of the last.
+// appendTasks writes the active, standby and warm-up tasks. The list of warm-up tasks is always empty.
 func appendTasks(dst []byte, tasks streamsTasks) []byte {
 	for _, set := range []taskSet{tasks.active, tasks.standby, nil} {
 		list := taskIDs(set)
@@ -214,12 +214,12 @@ func readTopicInfos(r *protocol.Reader) []kmsg.TopicInfo {
 	return list
 }
 
-// streamsMemberTombstones remove everything that is written of a member.
+// streamsMemberTombstones returns the tombstones for all records of a member.
 func (g *group) streamsMemberTombstones(id string) []record {
 	return tombstonesFor(g.id, id, keyStreamsCurrent, keyStreamsTargetOfMember, keyStreamsMember)
 }
 
-// streamsTombstones remove a streams group, not its offsets.
+// streamsTombstones returns the tombstones for a streams group, but not for its offsets.
 func (g *group) streamsTombstones() []record {
 	var list []record
 	for _, id := range sortedKeys(g.streams.members) {
@@ -241,7 +241,7 @@ func (l *loader) streams(r *loadedRecord) error {
 		g.consumer, g.streams, g.protocolType = nil, newStreamsGroup(), streamsProtocolType
 	}
 	sg := g.streams
-	g.stateTimestampMs = l.timestampMs // as in consumer
+	g.stateTimestampMs = l.timestampMs // see loader.consumer
 	if r.isTombstone {
 		switch r.version {
 		case keyStreamsGroup:

@@ -45,7 +45,7 @@ func (c *Coordinator) StreamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest
 	done(resp)
 }
 
-// describe fills an answer and returns about how large it is.
+// describe fills in the response for the group and returns its approximate size.
 func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (size int) {
 	assignor := "sticky"
 	out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = sg.stateName(), sg.epoch, sg.epoch, &assignor
@@ -85,7 +85,7 @@ func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (s
 	return size
 }
 
-// sized gives internal topics the numbers of partitions that the plan has for them.
+// sized returns a copy of the list of internal topics, with the partition counts from the plan.
 func (sg *streamsGroup) sized(list []kmsg.TopicInfo) []kmsg.TopicInfo {
 	out := make([]kmsg.TopicInfo, len(list))
 	for i := range list {

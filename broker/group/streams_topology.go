@@ -75,7 +75,7 @@ func TopologyTopics(subtopologies []kmsg.StreamsGroupHeartbeatRequestTopologySub
 	return slices.Compact(names)
 }
 
-// StreamsMissingInternalTopics is the status of a streams group whose internal topics are to be made.
+// StreamsMissingInternalTopics is the status of a streams group whose internal topics have yet to be created.
 const StreamsMissingInternalTopics int8 = 3
 
 // Other status codes of a streams group.
@@ -133,7 +133,7 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 		p.status, p.detail = status, fmt.Sprintf(format, args...)
 		return p
 	}
-	counts := map[string]int32{} // of everything that is read
+	counts := map[string]int32{} // partition counts of all input topics
 	internal := map[string]*kmsg.TopicInfo{}
 	var missing []string
 	for i := range t.subtopologies {

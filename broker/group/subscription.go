@@ -7,14 +7,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// consumerProtocolType is the protocol type of consumers. Only of those does the
-// coordinator look into the metadata: to know which topics a live group is subscribed to,
-// whose offsets may then be neither deleted nor expired.
+// consumerProtocolType is the protocol type of consumers. The coordinator parses the members' metadata only for this type.
+// It needs to know the topics to which a live group is subscribed, because their offsets must be neither deleted nor
+// expired.
 const consumerProtocolType = "consumer"
 
-// appendSubscribedTopics appends the topics of a consumer protocol subscription to dst.
-// Every version begins with the fields of version 0, later ones only add behind them, so
-// that versions to come can be read too.
+// appendSubscribedTopics appends the topics of a consumer protocol subscription to dst. Every version starts with the fields
+// of version 0 and only appends new ones, so future versions can be read too.
 func appendSubscribedTopics(dst []string, metadata []byte) ([]string, error) {
 	r := protocol.NewReader(metadata)
 	if r.Int16() < 0 {

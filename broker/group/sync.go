@@ -74,7 +74,7 @@ func (c *core) sync(e syncEvent) {
 	case !g.isGeneration(m, req.Generation):
 		code = protocol.ErrIllegalGeneration
 	case m.formerEpoch != 0:
-		code = protocol.ErrRebalanceInProgress // it joined, with another protocol perhaps, before the group was a classic one
+		code = protocol.ErrRebalanceInProgress // it joined before the group became classic, perhaps with another protocol
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
 		req.Protocol != nil && (!g.hasProtocol || *req.Protocol != g.protocol):
 		code = protocol.ErrInconsistentGroupProtocol
@@ -93,7 +93,8 @@ func (c *core) sync(e syncEvent) {
 		c.answerSynced(g, g.synced(m), answer)
 		return
 	}
-	c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress}) // one that is superseded
+	// Answer an earlier SyncGroup that this one supersedes.
+	c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	m.sync = &syncWaiter{version: req.Version, done: e.done}
 	if m.id == g.leaderID {
 		c.assign(g, req.GroupAssignment)
@@ -133,7 +134,7 @@ func (c *core) assign(g *group, assignment []kmsg.SyncGroupRequestGroupAssignmen
 	g.assigning = generation
 	c.writeGroup(g, func(m *member) []byte { return assigned[m.id] }, func(c *core, code protocol.ErrorCode) {
 		if g.state != stateCompletingRebalance || g.generation != generation {
-			return // the next rebalance has answered
+			return // a newer rebalance has already answered the waiting members
 		}
 		if code != protocol.None {
 			c.prepareRebalanceAfter(g, code)

@@ -15,7 +15,8 @@ import (
 // topicPatternSteps bounds what one request spends on matching. A common pattern takes some steps for each character of a name.
 const topicPatternSteps = 50_000_000
 
-// maxNameSteps bounds what one name costs. Names of topics have 249 characters, and patterns some ten thousand instructions.
+// maxNameSteps bounds the cost of matching one name. Topic names have at most 249 characters, and patterns have on the order
+// of ten thousand instructions.
 const maxNameSteps = 1 << 30
 
 // maxTopicPatterns bounds how many patterns are remembered. What is forgotten is matched again after the next change of the topics.
@@ -23,9 +24,9 @@ const maxTopicPatterns = 1000
 
 // topicPatterns knows which names each pattern has been tried with, for all groups of a coordinator.
 type topicPatterns struct {
-	mu       sync.Mutex     // a leaf
-	numbers  map[string]int // of names: their places in the bit sets
-	most     int            // names at one time
+	mu       sync.Mutex     // a leaf lock
+	numbers  map[string]int // the index of each topic name in the bit sets
+	most     int            // the largest number of names seen in one call
 	patterns map[string]*topicPattern
 }
 
@@ -45,7 +46,7 @@ func (s *bitSet) add(n int) {
 	(*s)[n/64] |= 1 << (n % 64)
 }
 
-// match finds the names that patterns match. It takes what that costs from steps.
+// match finds the names that each pattern matches. It subtracts the cost from *steps.
 func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []string, steps *int) map[string]patternMatch {
 	found := make(map[string]patternMatch, len(patterns))
 	slices.Sort(names)
@@ -80,7 +81,7 @@ func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []stri
 	return found
 }
 
-// look finds the numbers of names, and what is known of patterns.
+// look returns the bit set index of each name, and the cached results for each pattern. It creates missing entries.
 func (t *topicPatterns) look(patterns map[string]*pattern.Pattern, names []string) ([]int, map[string]*topicPattern) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,23 +113,26 @@ func (t *topicPatterns) look(patterns map[string]*pattern.Pattern, names []strin
 	return numbers, known
 }
 
-// patternMatch is which topics a pattern matches, sorted. It is not complete if some have not been tried yet.
+// patternMatch holds the sorted topics that a pattern matches. The field complete is false if some topics have not been
+// tried yet.
 type patternMatch struct {
 	names    []string
 	complete bool
 }
 
-// matchedTopics are topics with what the patterns of a group match. The topics may be newer than that.
+// matchedTopics is a Topics together with the matches of a group's patterns. The embedded snapshot may be newer than the one
+// that was matched, whose version is matchedVersion.
 type matchedTopics struct {
 	Topics
 	matchedVersion int64
 	found          map[string]patternMatch
 }
 
-// matchTopics matches the patterns of a group's members, if the topics have changed since the group looked at them,
-// and the pattern of the current request (asked). It returns topics together with the result.
+// matchTopics matches the pattern of the current request (the parameter asked). If the topics have changed since the group
+// last looked them up, it also matches the patterns of all members. It returns topics together with the results.
 func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) Topics {
-	now, patterns := topics.Fresh(), map[string]*pattern.Pattern{} // topics itself is to be asked first by the core
+	// Use a separate snapshot. The snapshot in topics is taken on first use, which must happen inside the core.
+	now, patterns := topics.Fresh(), map[string]*pattern.Pattern{}
 	version := now.Version()
 	c.read(groupID, func(core *core) {
 		if g := core.groups[groupID]; g != nil && g.consumer != nil && g.consumer.topicsVersion != version {

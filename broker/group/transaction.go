@@ -16,7 +16,7 @@ func (c *core) setPending(g *group, producerID int64, p partitionKey, o pendingO
 		g.transactions[producerID] = offsets
 	}
 	p.topic = intern(p.topic)
-	if o.write == nil { // in the log, after all others
+	if o.write == nil { // already in the log, so it supersedes the earlier pending offsets
 		offsets[p] = append(offsets[p][:0], o)
 	} else {
 		offsets[p] = append(offsets[p], o)

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// deadLetterVersion is the share.version from which on dead letters are written.
+// deadLetterVersion is the lowest share.version at which dead letters are written.
 const deadLetterVersion = 2
 
 // deadLetterBatchSize is about how large a batch of dead letters gets. One large record makes a larger one.
@@ -28,7 +28,7 @@ func (h *Handlers) hasDeadLetterQueue(s *config.GroupSettings) bool {
 	return s.DeadLetterTopic != "" && h.Image().Feature("share.version") >= deadLetterVersion
 }
 
-// deadLetterQueue returns the topic for the dead letters of a group. It is made if that is switched on.
+// deadLetterQueue returns the topic for the dead letters of a group. It creates the topic if auto-creation is enabled.
 func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.Topic, error) {
 	const enable = "errors.deadletterqueue.group.enable"
 	c := h.Config().Broker().ShareState
@@ -67,8 +67,8 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.
 	return t, nil
 }
 
-// writeDeadLetters writes records that the group has given up to its dead letter queue. If that is not possible the
-// log says why, and the records are lost to the group all the same.
+// writeDeadLetters writes the records that the group has given up on to its dead letter queue. If that fails, it logs the
+// reason. The records are not delivered to the group again either way.
 func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *config.GroupSettings) {
 	ctx, cancel := context.WithTimeout(p.h.Done, shareStateTimeout)
 	defer cancel()
@@ -93,7 +93,7 @@ type deadLetterWriter struct {
 	ctx    context.Context
 	p      *sharedPartition
 	to     protocol.TopicPartition
-	copies bool // key, value and headers of the records
+	copies bool // copy the key, value and headers of the original records
 
 	builder protocol.BatchBuilder
 	buffer  protocol.RecordsBuffer
@@ -151,8 +151,8 @@ type deadLetters struct {
 	batch       []byte
 }
 
-// writeBatch writes letters for those records of a batch that are dead. A copy that is too large for the queue is left
-// out.
+// writeBatch writes dead letters for the records of a batch that lie in the range of d. If the copy of a record is too large
+// for the queue, its dead letter is written without the copy.
 func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) error {
 	if h.IsControl() {
 		return nil
@@ -184,7 +184,8 @@ func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *pro
 	return nil
 }
 
-// letters makes the letters for a batch: several batches, for it may have been compressed.
+// letters builds the dead letters for a batch. The result can be several batches, because the original may have been
+// compressed.
 func (w *deadLetterWriter) letters(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) (all []deadLetters, err error) {
 	reason := "Offset delivery count exceeded the threshold."
 	if d.Rejected {

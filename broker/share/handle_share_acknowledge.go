@@ -38,7 +38,7 @@ func (a *shareAcks) add(topic protocol.UUID, partition int32, batches []locks.Ac
 	}
 }
 
-// run takes the acknowledgements and waits until they are stored.
+// run applies the acknowledgements and waits until they are stored.
 func (a *shareAcks) run(m shareMember) {
 	if len(a.partitions) == 0 {
 		return
@@ -71,7 +71,7 @@ func (a *shareAcks) run(m shareMember) {
 			return
 		}
 	}
-	for _, shared := range found { // the member need not read it any more
+	for _, shared := range found { // the member may no longer be reading this partition
 		shared.dropIdle()
 	}
 }

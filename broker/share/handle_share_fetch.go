@@ -23,31 +23,31 @@ type shareFetch struct {
 	r        *server.Request
 	session  sessionRequest
 	settings config.GroupSettings
-	request  locks.Acquisition // but for what each partition knows
+	request  locks.Acquisition // a template; each partition fills in the remaining fields
 	maxBytes int
 	deadline time.Time
-	wake     chan struct{} // has room for one
-	closed   chan struct{} // with the connection
+	wake     chan struct{} // buffered, capacity 1
+	closed   chan struct{} // closed when the connection closes
 
 	partitions []sharestate.Key
 	resp       *kmsg.ShareFetchResponse
-	topics     map[protocol.UUID]int  // their places in resp
-	slots      map[sharestate.Key]int // places of partitions in their topics
+	topics     map[protocol.UUID]int  // the index of each topic in resp.Topics
+	slots      map[sharestate.Key]int // the index of each partition within its topic's entry
 	found      bool                   // the response has records or an error of a partition
 }
 
 func (f *shareFetch) signal() {
 	select {
 	case f.wake <- struct{}{}:
-	default: // it has been woken
+	default: // a wake-up is already pending
 	}
 }
 
-// maxShareFetchBytes is the most that one response has of records, if it can be: they are held in memory.
+// maxShareFetchBytes is a soft limit on the record bytes in one response, because they are held in memory.
 const maxShareFetchBytes = 4 << 20
 
-// HandleShareFetch, key 78, v1-v2 (KIP-932): acquires records for a member of a share group, and takes
-// its acknowledgements of others. Needs Read on the group and on each topic.
+// HandleShareFetch, key 78, v1-v2 (KIP-932): acquires records for a member of a share group, and applies its
+// acknowledgements of earlier records. Needs Read on the group and on each topic.
 func (h *Handlers) HandleShareFetch(r *server.Request) {
 	req := r.Msg.(*kmsg.ShareFetchRequest)
 	f := &shareFetch{h: h, r: r, resp: kmsg.NewPtrShareFetchResponse(), wake: make(chan struct{}, 1), closed: make(chan struct{}),
@@ -132,7 +132,8 @@ func (f *shareFetch) fetch() {
 			p, err := f.find(key)
 			if err != nil {
 				shared[i] = nil
-				if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) { // else there is nothing yet
+				if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
+					// An unavailable coordinator only means that there are no records yet.
 					f.fail(key, err)
 				}
 				continue
@@ -191,9 +192,9 @@ func (f *shareFetch) find(key sharestate.Key) (*sharedPartition, error) {
 	}
 }
 
-// acquire acquires the available records. It begins with another partition in each request, so that all get their
-// turn. Of the partitions that are fetched for the first time it takes records of only one, and the next fetch gets
-// the others. Apache Kafka does the same, because it answers as soon as it has loaded the first one.
+// acquire acquires the available records. Each request starts with a different partition, so that none is starved. Among the
+// partitions that are fetched for the first time, it takes records from only one; the next fetch gets the others. Apache
+// Kafka does the same, because it responds as soon as it has loaded the first one.
 func (f *shareFetch) acquire(shared []*sharedPartition, isNew []bool) {
 	left, bytes := f.request, f.maxBytes
 	tookNew := false
@@ -228,7 +229,8 @@ func (f *shareFetch) acquire(shared []*sharedPartition, isNew []bool) {
 	}
 }
 
-// wait returns when there may be records, or reports false when time is over.
+// wait blocks until there may be new records. It returns false if the deadline passes, the connection closes or the broker
+// stops.
 func (f *shareFetch) wait() bool {
 	left := time.Until(f.deadline)
 	if left <= 0 {
@@ -286,7 +288,7 @@ func nullable(s string) *string {
 	return &s
 }
 
-// slot returns the place of a partition in the response. It is good until the next call.
+// slot returns the entry for a partition in the response, adding it if needed. The pointer is valid until the next call.
 func (f *shareFetch) slot(key sharestate.Key) *kmsg.ShareFetchResponseTopicPartition {
 	t, ok := f.topics[key.Topic]
 	if !ok {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeShareGroupOffsets, key 90, v0-v1 (KIP-932, KIP-1226): how far share groups are. Needs Describe
-// on each group and on each topic; where all topics are asked for, others are left out.
+// HandleDescribeShareGroupOffsets, key 90, v0-v1 (KIP-932, KIP-1226): the progress of share groups. Needs Describe on each
+// group and on each topic. If the request asks for all topics, unauthorized ones are left out.
 func (h *Handlers) HandleDescribeShareGroupOffsets(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.DescribeShareGroupOffsetsRequest), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	searches := shareSearches{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
@@ -55,15 +55,16 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *server.Request) {
 	}()
 }
 
-// shareSearches are those of one request. A partition that it names again is not searched again: its states
-// may be at another broker, for which each search is a call.
+// shareSearches tracks the lookups of one request. A partition that the request repeats is looked up only once, because its
+// state may be on another broker, where each lookup costs a remote call.
 type shareSearches struct {
 	sync.WaitGroup
-	found map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition // once all are done
+	// The entries are complete once all lookups are done.
+	found map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 	again []repeatedShare
 }
 
-// repeatedShare is a partition that gets the answer to an earlier one.
+// repeatedShare is a repeated partition in a request. It gets a copy of the result for the first occurrence.
 type repeatedShare struct {
 	key sharestate.Key
 	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
@@ -76,7 +77,7 @@ func (s *shareSearches) wait() {
 	}
 }
 
-// sharedPartitionBytes is about what a partition takes in an answer.
+// sharedPartitionBytes is the approximate size of a partition in the response.
 const sharedPartitionBytes = 64
 
 // readableShareTopics lists the topics that a group reads and that may be described, with their partitions.
@@ -127,7 +128,7 @@ func (h *Handlers) describeShareTopic(r *server.Request, groupID string, asked *
 	}
 }
 
-// describeSharePartition says where a group is in a partition, and how many records are left to it.
+// describeSharePartition fills in the group's start offset and lag for a partition.
 func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, done func()) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, done: func(a shareStateAnswer, err error) {
 		if err != nil || !a.found || a.summary.StartOffset < 0 {
@@ -147,8 +148,8 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 	}})
 }
 
-// HandleAlterShareGroupOffsets, key 91, v0 (KIP-932): has a share group without members begin at other offsets.
-// Needs Read on the group and on each topic.
+// HandleAlterShareGroupOffsets, key 91, v0 (KIP-932): sets new start offsets for a share group without members. Needs Read
+// on the group and on each topic.
 func (h *Handlers) HandleAlterShareGroupOffsets(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.AlterShareGroupOffsetsRequest), kmsg.NewPtrAlterShareGroupOffsetsResponse()
 	refuse := func(err error) {
@@ -164,8 +165,8 @@ func (h *Handlers) HandleAlterShareGroupOffsets(r *server.Request) {
 		return
 	}
 	var partitions []group.SharedPartition
-	var slots [][]*kmsg.AlterShareGroupOffsetsResponseTopicPartition // for each of partitions
-	at := map[protocol.TopicPartition]int{}                          // in partitions; one that is named again begins at its last offset
+	var slots [][]*kmsg.AlterShareGroupOffsetsResponseTopicPartition // slots[i] are the response entries for partitions[i]
+	at := map[protocol.TopicPartition]int{}                          // the index in partitions; if a partition is repeated, its last offset wins
 	image := h.Image()
 	resp.Topics = make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(req.Topics))
 	for i, t := range req.Topics {
@@ -226,8 +227,8 @@ func messageOrDefault(err error) *string {
 	return request.DefaultMessage(request.CodeOf(err))
 }
 
-// HandleDeleteShareGroupOffsets, key 92, v0 (KIP-932): forgets what a share group without members has processed
-// of topics. Needs Delete on the group and Read on each topic.
+// HandleDeleteShareGroupOffsets, key 92, v0 (KIP-932): deletes a share group's progress in the given topics. The group must
+// have no members. Needs Delete on the group and Read on each topic.
 func (h *Handlers) HandleDeleteShareGroupOffsets(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupOffsetsRequest), kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	refuse := func(err error) {
@@ -252,7 +253,7 @@ func (h *Handlers) HandleDeleteShareGroupOffsets(r *server.Request) {
 		return
 	}
 	var partitions []group.SharedPartition
-	var owner []int // of a partition: its topic in resp
+	var owner []int // owner[i] is the index in resp.Topics of the topic of partitions[i]
 	at, repeated := map[protocol.UUID]int{}, map[int]int{}
 	image := h.Image()
 	resp.Topics = make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))

@@ -58,7 +58,7 @@ func (s *shareStateRequests) reply(resp kmsg.Response) {
 	}()
 }
 
-// HandleInitializeShareGroupState, key 83, v0 (KIP-932): begins what a share group has of partitions. Needs
+// HandleInitializeShareGroupState, key 83, v0 (KIP-932): initializes a share group's state for partitions. Needs
 // ClusterAction.
 func (h *Handlers) HandleInitializeShareGroupState(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.InitializeShareGroupStateRequest), kmsg.NewPtrInitializeShareGroupStateResponse()
@@ -78,8 +78,8 @@ func (h *Handlers) HandleInitializeShareGroupState(r *server.Request) {
 	s.reply(resp)
 }
 
-// HandleReadShareGroupState, key 84, v0 (KIP-932): gives the leader of partitions what a share group has
-// processed of them. Needs ClusterAction.
+// HandleReadShareGroupState, key 84, v0 (KIP-932): returns a share group's state for partitions to their leader. Needs
+// ClusterAction.
 func (h *Handlers) HandleReadShareGroupState(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateRequest), kmsg.NewPtrReadShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
@@ -151,7 +151,7 @@ func (h *Handlers) HandleDeleteShareGroupState(r *server.Request) {
 	s.reply(resp)
 }
 
-// HandleReadShareGroupStateSummary, key 87, v0-v1 (KIP-932, KIP-1226): how far a share group is. Needs
+// HandleReadShareGroupStateSummary, key 87, v0-v1 (KIP-932, KIP-1226): a summary of a share group's progress. Needs
 // ClusterAction.
 func (h *Handlers) HandleReadShareGroupStateSummary(r *server.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateSummaryRequest), kmsg.NewPtrReadShareGroupStateSummaryResponse()

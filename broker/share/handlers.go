@@ -52,7 +52,8 @@ func New(c *request.Context, opts Options) *Handlers {
 	return h
 }
 
-// Start names the group coordinator, which needs [Handlers.States] itself. It is called before the first request.
+// Start sets the group coordinator. It is separate from New because creating that coordinator requires [Handlers.States].
+// Start must be called before the first request.
 func (h *Handlers) Start(groups *group.Coordinator) { h.groups = groups }
 
 // Coordinator returns the share coordinator.

@@ -11,11 +11,11 @@ type addEvent struct {
 	partitions    []protocol.TopicPartition
 	clientVersion int16 // transaction version
 	verify        bool  // add nothing
-	// patient makes the event wait while the previous transaction is being completed. Other events are answered with
-	// CONCURRENT_TRANSACTIONS, and the client tries again.
+	// If patient is set, the event waits while the previous transaction is being completed. Otherwise it is answered with
+	// CONCURRENT_TRANSACTIONS, and the client retries.
 	patient bool
-	// reply is given one code for all partitions, or, when verifying, those that are not in
-	// the transaction.
+	// reply receives one error code for all partitions. When verifying, it also receives the partitions that are not in the
+	// transaction.
 	reply func(code protocol.ErrorCode, missing []protocol.TopicPartition)
 }
 
@@ -25,7 +25,7 @@ type deferredAdd struct {
 	sinceMs int64
 }
 
-// maxDeferMs bounds how long an addEvent waits. Its sender has given up long before.
+// maxDeferMs bounds how long an addEvent waits. By then its sender has long given up.
 const maxDeferMs = 10_000
 
 // endDeferred answers the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
@@ -49,7 +49,9 @@ func (c *core) addPartitions(e addEvent) {
 		answer(protocol.ErrInvalidProducerIDMapping)
 		return
 	case e.verify && t.state == Ongoing && t.producerID == e.producerID && t.epoch == e.producerEpoch && t.partitions.hasAll(e.partitions):
-		c.verify(t, &e) // also during a write: if that ends the transaction, the marker makes the partition refuse later batches
+		// This is safe even during a write. If the write ends the transaction, the marker makes the partition reject later
+		// batches.
+		c.verify(t, &e)
 		return
 	case t.writing || t.state.isPrepared() && t.isNext(e.producerID, e.producerEpoch):
 		// The record that is being written may contain the very id or epoch that the producer has sent.

@@ -22,10 +22,10 @@ const epochBump = 2
 type idState struct {
 	state              State
 	producerID         int64
-	previousProducerID int64 // whose epochs had run out
-	nextProducerID     int64 // the producer's, once the markers of this transaction are written
+	previousProducerID int64 // the previous id, whose epochs ran out
+	nextProducerID     int64 // the id that the producer gets once this transaction's markers are written
 	epoch              int16 // -1 until the first record is written
-	lastEpoch          int16 // that the same producer had before, or -1; not written
+	lastEpoch          int16 // the same producer's previous epoch, or -1; not stored
 	clientVersion      int16 // transaction version of the client
 	timeoutMs          int32
 	partitions         partitionSet
@@ -58,18 +58,18 @@ type transaction struct {
 	writing  bool
 	deferred []deferredAdd
 
-	decision int64        // which of the core's decisions the markers belong to
+	decision int64        // sequence number of the decision (core.decisions) that the markers belong to
 	unmarked partitionSet // partitions of a prepared transaction whose marker is not written yet
 	failed   partitionSet // the part of unmarked whose marker failed and will be sent again
 }
 
-// core is the transactional ids of one partition of __transaction_state. It decides and
-// does nothing: step takes an event and returns what is to be done.
+// core holds the transactional ids of one partition of __transaction_state. It makes decisions but has no side effects: step
+// takes an event and returns the actions for the caller to carry out.
 type core struct {
 	cfg              *Config
 	coordinatorEpoch int32
 	transactions     map[string]*transaction
-	retrying         map[*transaction]struct{} // that have failed markers
+	retrying         map[*transaction]struct{} // transactions with a failed marker or completion record
 	decisions        int64
 	unloaded         bool
 
@@ -77,15 +77,15 @@ type core struct {
 	out   actions
 }
 
-// actions is what a step wants done, in this order.
+// actions is the result of a step. The caller carries them out in the order of the fields.
 type actions struct {
 	writes  []*write
 	markers []markers
-	retry   bool // bring a retryEvent after a pause
+	retry   bool // send a retryEvent after a pause
 	replies []func()
 }
 
-// write is one record. finish takes its outcome.
+// write is one record to append. The function finish receives the outcome.
 type write struct {
 	key, value  []byte // a nil value is a tombstone
 	timestampMs int64
@@ -100,7 +100,7 @@ type markers struct {
 	partitions partitionSet
 }
 
-// Events that are not requests. The requests' stand beside their handlers.
+// These events are not requests. The events for requests are declared next to their handlers.
 type (
 	// writtenEvent brings the outcome of a write.
 	writtenEvent struct {
@@ -133,7 +133,7 @@ func newCore(cfg *Config, coordinatorEpoch int32) *core {
 		transactions: make(map[string]*transaction), retrying: make(map[*transaction]struct{})}
 }
 
-// step feeds one event to the core. The actions are the caller's to keep.
+// step processes one event. The caller owns the returned actions.
 func (c *core) step(nowMs int64, event any) actions {
 	c.nowMs, c.out = nowMs, actions{}
 	c.handle(event)
@@ -173,8 +173,8 @@ func (c *core) handle(event any) {
 
 func (c *core) reply(f func()) { c.out.replies = append(c.out.replies, f) }
 
-// write writes next as the new state of the transactional id. next becomes current when the record is replicated; if
-// the write fails, the state stays as it was. then gets the outcome.
+// write stores next as the new state of the transactional id. The state takes effect when the record is replicated; if the
+// write fails, the old state remains. The callback then receives the outcome.
 func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)) {
 	next.lastUpdateMs = c.nowMs
 	t.writing = true
@@ -185,7 +185,7 @@ func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)
 			if code == protocol.None {
 				t.idState = next
 			} else if t.epoch == noID {
-				delete(c.transactions, t.id) // it has never been
+				delete(c.transactions, t.id) // its first record was never written
 			}
 			then(coordinator.WriteCode(code))
 			c.resume(t)

@@ -30,8 +30,8 @@ func (c *core) end(e endEvent) {
 	}
 }
 
-// endOld handles EndTxn from a client whose epoch stays the same in all transactions. Only the state tells a repeated
-// request from one for the next transaction.
+// endOld handles EndTxn from a client whose epoch stays the same across transactions. Only the state distinguishes a retried
+// request from a request for the next transaction.
 func (c *core) endOld(t *transaction, e *endEvent, answer func(producerResult)) {
 	switch {
 	case t.producerID != e.producerID:
@@ -55,7 +55,8 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
 		(e.producerID == t.producerID || e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch)
-	// The answer to an end gives the new epoch before all markers are written. The producer may come with it at once.
+	// The EndTxn response carries the new epoch and is sent before all markers are written, so the producer may already be
+	// using that epoch.
 	isNext := isCurrent || t.nextProducerID != noID && e.producerID == t.nextProducerID && e.producerEpoch == 0
 	switch {
 	case t.state.isPrepared() && isNext:
@@ -83,7 +84,7 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 	}
 }
 
-// answerEnded answers for a transaction that an earlier request or its timeout has already ended. If that took the
+// answerEnded answers for a transaction that an earlier request or a timeout has already ended. If ending it used up the
 // last epoch, the producer gets a new producer id.
 func (c *core) answerEnded(t *transaction, e *endEvent, answer func(producerResult)) {
 	if t.epoch <= lastEpoch {
@@ -149,9 +150,9 @@ func (m *idState) raiseEpoch() {
 	}
 }
 
-// fence aborts an open transaction and raises the epoch, so that requests with the old epoch are refused. With
-// byOwner the producer that has the transaction open may continue: lastEpoch keeps its old epoch, with which it can
-// get the new one.
+// fence aborts an open transaction and raises the epoch, so that requests with the old epoch are rejected. If byOwner is
+// true, the producer that owns the transaction may continue: lastEpoch keeps its old epoch, which it can exchange for the
+// new one.
 func (c *core) fence(t *transaction, byOwner bool, then func(protocol.ErrorCode)) {
 	next := t.idState
 	next.state = PrepareAbort
@@ -239,8 +240,8 @@ func (c *core) complete(t *transaction) {
 	})
 }
 
-// timeouts aborts the transactions that are open for longer than their producers allow.
-// Their epoch is raised, so that what the producer still sends is refused.
+// timeouts aborts the transactions that have been open for longer than their timeout. Their epoch is raised, so that further
+// requests from the producer are rejected.
 func (c *core) timeouts() {
 	for _, t := range c.transactions {
 		c.endDeferred(t)

@@ -26,7 +26,7 @@ func newProducerIDs(c *request.Context, epoch func() int64) *producerIDs {
 	return &producerIDs{Context: c, epoch: epoch, turn: make(chan struct{}, 1)}
 }
 
-// producerIDPatience is how long a producer waits for an id while the controller is away.
+// producerIDPatience is how long a producer waits for an id while the controller is unavailable.
 const producerIDPatience = 30 * time.Second
 
 // take returns a producer id that has never been used. Every error includes COORDINATOR_LOAD_IN_PROGRESS, whatever
@@ -52,9 +52,8 @@ func (p *producerIDs) take(ctx context.Context) (int64, error) {
 	return id, nil
 }
 
-// HandleInitProducerID, key 22, v0-v5 (KIP-98, KIP-360): a producer id. Needs
-// IdempotentWrite on the cluster or Write on some topic; with a transactional id Write on
-// that.
+// HandleInitProducerID, key 22, v0-v5 (KIP-98, KIP-360): allocates a producer id. Needs IdempotentWrite on the cluster or
+// Write on any topic. A request with a transactional id needs Write on that id instead.
 func (h *Handlers) HandleInitProducerID(r *server.Request) {
 	req := r.Msg.(*kmsg.InitProducerIDRequest)
 	if req.TransactionalID != nil {
@@ -74,14 +73,13 @@ func (h *Handlers) HandleInitProducerID(r *server.Request) {
 
 func (h *Handlers) initProducerID(r *server.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
 	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Refused() && h.DecideAny(r, acl.Write, acl.TopicResource).Refused() &&
-		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // which tells of it
+		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize reports the denial
 		return -1, -1, protocol.ErrClusterAuthorizationFailed
 	}
 	if (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
 		return -1, -1, protocol.ErrInvalidRequest
 	}
-	// An epoch to go on from is for transactional producers only; for others Apache hands
-	// out a new id.
+	// Only transactional producers can continue from an existing epoch. Other producers get a new id, as in Apache Kafka.
 	id, err := h.ids.take(r.Context())
 	return id, 0, err
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fencedCode gives clients of a version before since the code that they know for a producer
-// that has been replaced.
+// fencedCode replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH if the request version is lower than the parameter since.
+// Those clients do not know the newer code.
 func fencedCode(r *server.Request, code protocol.ErrorCode, since int16) int16 {
 	if code == protocol.ErrProducerFenced && r.Version < since {
 		code = protocol.ErrInvalidProducerEpoch
@@ -37,7 +37,7 @@ func (h *Handlers) initTransactionalProducer(r *server.Request, req *kmsg.InitPr
 		return
 	}
 	if id != "" {
-		h.opts.EnsureTopic(r.Context(), StateTopic) // without it no partition coordinates the transaction, and the answer says so
+		h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
 	}
 	h.coordinator.InitProducerID(r.Context(), id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, answer)
 }
@@ -117,7 +117,8 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 		asked, out := &req.Transactions[i], &resp.Transactions[i]
 		out.TransactionalID = asked.TransactionalID
 		var partitions []protocol.TopicPartition
-		unknown := false // the leader may know them already; a marker could not be written there
+		// A partition is unknown here, although its leader may already know it. A marker could not be written to it.
+		unknown := false
 		for _, t := range asked.Topics {
 			topic := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
 			topic.Topic = t.Topic
@@ -170,7 +171,7 @@ func (h *Handlers) mayAddPartitions(r *server.Request, transactions []kmsg.AddPa
 		return true
 	}
 	if len(transactions) == 0 || slices.ContainsFunc(transactions, isOfBroker) {
-		return h.Authorize(r, acl.ClusterAction, acl.Cluster()) // which lets it pass in a dry run
+		return h.Authorize(r, acl.ClusterAction, acl.Cluster()) // in a dry run, Authorize allows the request
 	}
 	for _, tx := range transactions {
 		if !h.Authorize(r, acl.Write, acl.TransactionalID(tx.TransactionalID)) {
@@ -191,7 +192,8 @@ func isOfBroker(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })
 }
 
-// counter returns a function that calls done when it has been called n times and once more.
+// counter returns a function that calls done on its (n+1)th call. The caller makes the extra call after it has started all n
+// operations.
 func counter(n int, done func()) func() {
 	var left atomic.Int64
 	left.Store(int64(n) + 1)
@@ -292,13 +294,12 @@ func (h *Handlers) HandleTxnOffsetCommit(r *server.Request) {
 	})
 }
 
-// firstOffsetsOfVersion2 is the first version of TxnOffsetCommit that needs no AddOffsetsToTxn
-// before it (KIP-890).
+// firstOffsetsOfVersion2 is the first version of TxnOffsetCommit that does not need a preceding AddOffsetsToTxn (transaction
+// version 2, KIP-890).
 const firstOffsetsOfVersion2 = 5
 
-// verifyOffsets finds out whether the group's partition of __consumer_offsets is in the
-// producer's transaction. It does so before the group coordinator has the request, whose other
-// commits would wait too.
+// verifyOffsets checks whether the group's partition of __consumer_offsets is in the producer's transaction. It runs before
+// the request goes to the group coordinator, because waiting there would hold up other commits too.
 func (h *Handlers) verifyOffsets(req *kmsg.TxnOffsetCommitRequest, done func(*log.Verification, protocol.ErrorCode)) {
 	partition, ok := h.opts.Groups.PartitionFor(req.Group)
 	hosted := h.Replicas.Get(group.OffsetsTopic, partition)
@@ -342,7 +343,8 @@ func (h *Handlers) HandleWriteTxnMarkers(r *server.Request) {
 	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Refused() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	count := 0
-	// Several markers for one producer get one answer: of more, Apache's coordinator reads the last one only.
+	// Several markers for one producer share one entry in the response. Given several entries, Apache Kafka's coordinator
+	// reads only the last.
 	type place struct{ marker, topic int }
 	answers, places := map[int64]int{}, make([]place, len(req.Markers))
 	for i, m := range req.Markers {
@@ -400,8 +402,8 @@ func (h *Handlers) HandleWriteTxnMarkers(r *server.Request) {
 	left()
 }
 
-// HandleDescribeTransactions, key 65, v0 (KIP-664): the state of transactional ids. Needs
-// Describe on each, and shows the partitions of topics with Describe.
+// HandleDescribeTransactions, key 65, v0 (KIP-664): the state of transactional ids. Needs Describe on each id. It shows only
+// the partitions of topics on which the client has Describe.
 func (h *Handlers) HandleDescribeTransactions(r *server.Request) {
 	req := r.Msg.(*kmsg.DescribeTransactionsRequest)
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
@@ -457,8 +459,8 @@ func transactionsLike(list []Description, ids *pattern.Pattern, steps int) (like
 	return like, true
 }
 
-// HandleListTransactions, key 66, v0-v2 (KIP-664, KIP-994, KIP-1152): the transactional ids that
-// this broker coordinates. Lists those with Describe.
+// HandleListTransactions, key 66, v0-v2 (KIP-664, KIP-994, KIP-1152): the transactional ids that this broker coordinates. It
+// lists only the ids on which the client has Describe.
 func (h *Handlers) HandleListTransactions(r *server.Request) {
 	req := r.Msg.(*kmsg.ListTransactionsRequest)
 	resp := kmsg.NewPtrListTransactionsResponse()

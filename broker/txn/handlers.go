@@ -17,7 +17,7 @@ type HandlerOptions struct {
 	Config Config
 	Logger *slog.Logger // of the coordinator
 	Peers  *peers.Peers
-	// Groups gets offsets that are committed with a transaction, and hears how the transaction ends.
+	// Groups receives the offsets that are committed in a transaction, and is notified when the transaction ends.
 	Groups        *group.Coordinator
 	GroupHandlers *group.Handlers
 	BrokerEpoch   func() int64 // of this broker's registration
@@ -25,8 +25,8 @@ type HandlerOptions struct {
 	EnsureTopic func(ctx context.Context, name string) error
 }
 
-// Handlers serves the APIs about transactions and producer ids. It runs the coordinator, and verifies
-// with the coordinators of all brokers what producers write to partitions that this broker leads.
+// Handlers serves the APIs for transactions and producer ids, and runs the coordinator. It also verifies transactional
+// writes to partitions that this broker leads, by asking the transaction's coordinator, which may be on another broker.
 type Handlers struct {
 	*request.Context
 	opts          HandlerOptions
@@ -68,15 +68,15 @@ func (s storage) Load(ctx context.Context, partition int32, fn func(batch []byte
 	return s.Storage.Load(ctx, partition, fn)
 }
 
-// awaitImageMaxPause is how much later than the image a coordinator may begin to load.
+// awaitImageMaxPause is the longest polling interval of awaitImage, and so the longest that it can needlessly delay a load.
 const awaitImageMaxPause = 50 * time.Millisecond
 
 // awaitImage waits until the published metadata image includes the leadership that the coordinator was told of. The
 // coordinator is told first, and the older image may lack a partition of a transaction. The coordinator would then
 // treat the partition as deleted and not write its marker, and the transaction would stay open there for ever.
 //
-// A subscription would not help: subscribers are called before the image is current, and each begins with a comparison of the
-// whole image. So awaitImage looks, ever less often if the image takes long.
+// A subscription would not help: subscribers are called before the image is current, and each new one starts by comparing
+// the whole image. So awaitImage polls, with exponential backoff.
 func (s storage) awaitImage(ctx context.Context, partition int32) error {
 	tp := protocol.TopicPartition{Topic: StateTopic, Partition: partition}
 	for pause := time.Millisecond; ; pause = min(2*pause, awaitImageMaxPause) {

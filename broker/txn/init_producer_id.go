@@ -6,7 +6,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 type initEvent struct {
 	id            string
 	timeoutMs     int32
-	producerID    int64 // that the producer has, or -1
+	producerID    int64 // the producer's current id, or -1
 	producerEpoch int16
 	fresh         int64 // an unused producer id, or -1 if none has been allocated for the request yet; see needsID
 	reply         func(producerResult)
@@ -79,7 +79,7 @@ func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerR
 	case t.epoch == noID:
 		next.epoch = 0
 	case e.producerID != noID && e.producerEpoch == t.lastEpoch && t.epoch <= lastEpoch:
-		// It asks again, or its transaction timed out: the epoch has been raised already.
+		// The request is a retry, or the producer's transaction timed out. Either way the epoch has already been raised.
 	case e.producerID != noID && e.producerEpoch != t.epoch && e.producerEpoch != t.lastEpoch:
 		answer(refused(protocol.ErrProducerFenced))
 		return

@@ -16,7 +16,7 @@ import (
 func (h *Handlers) WriteMarker(p protocol.TopicPartition, m Marker, done func(error)) {
 	now := h.Image().Partition(p)
 	if now == nil {
-		done(nil) // deleted, and the transaction's records with it
+		done(nil) // the partition was deleted, along with the transaction's records
 		return
 	}
 	written := func(err error) {
@@ -55,8 +55,7 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	})
 }
 
-// verificationTimeout is how long a write waits for the transaction before it to be completed,
-// and for the coordinator.
+// verificationTimeout is how long a write waits for the previous transaction to complete, and for the coordinator to answer.
 const verificationTimeout = 2 * time.Second
 
 // Verify finds out whether the partitions may be written to. It calls done once, within

@@ -43,8 +43,8 @@ type Options struct {
 	Markers MarkerWriter
 	// ProducerID returns a producer id that has never been used. It may block.
 	ProducerID func(context.Context) (int64, error)
-	Logger     *slog.Logger // discards
-	Clock      *clock.Clock // the system's
+	Logger     *slog.Logger // default: discard
+	Clock      *clock.Clock // default: the system clock
 }
 
 // Marker says in a partition how a producer's transaction has ended.

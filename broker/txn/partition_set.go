@@ -39,7 +39,7 @@ func (s partitionSet) hasAll(list []protocol.TopicPartition) bool {
 	return true
 }
 
-// with returns the set and those of the list.
+// with returns a new set that also contains the partitions in the list.
 func (s partitionSet) with(list ...protocol.TopicPartition) partitionSet {
 	out := slices.Clone(s)
 	for _, p := range list {

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Records of __transaction_state: the key is the version 0 and the transactional id, the
-// value a TransactionLogValue. All versions are read. Version 1 is written only for clients of transaction version 2: Apache Kafka before 3.4.1,
-// which may coordinate the others' transactions next, reads version 0 alone.
+// Records of __transaction_state. The key is version 0 followed by the transactional id, and the value is a
+// TransactionLogValue. All value versions are read. Version 1 is written only for clients of transaction version 2, because
+// the transactions of other clients may next be coordinated by Apache Kafka before 3.4.1, which reads only version 0.
 const (
 	keyTransaction  int16 = 0
 	plainValue      int16 = 0

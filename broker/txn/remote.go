@@ -74,15 +74,16 @@ type remoteVerification struct {
 	Write
 	partitions []protocol.TopicPartition
 	done       func(code protocol.ErrorCode, missing []protocol.TopicPartition)
-	until      time.Time // how long to ask again while the coordinator is not ready for the transaction
+	until      time.Time // retry until then while the coordinator is not ready for the transaction
 }
 
 // verificationPause is the pause before a coordinator is asked again.
 const verificationPause = 20 * time.Millisecond
 
-// mayAskTogether reports whether a question may go into one request with others. An answer names only the transactional id, and
-// Apache Kafka answers in the order in which it has finished. So a request must not be about two producers of one id: the fenced
-// one could get the answer for its successor, and write to a partition outside of any transaction.
+// mayAskTogether reports whether a verification may share a request with those already taken. A response identifies each
+// entry only by transactional id, and Apache Kafka returns entries in the order in which they finish. So a request must not
+// cover two producers of one id: the fenced producer could get its successor's result, and write to a partition outside of
+// any transaction.
 func mayAskTogether(taken []remoteVerification, next *remoteVerification) bool {
 	for i := range taken {
 		if taken[i].ID == next.ID && taken[i].Write != next.Write {
@@ -108,8 +109,8 @@ func verificationRequest(items []remoteVerification) kmsg.Request {
 	return req
 }
 
-// firstForBrokers is the first version of AddPartitionsToTxn that has several transactions, which may be verified only. Apache Kafka
-// has it from 3.5 on.
+// firstForBrokers is the first version of AddPartitionsToTxn that carries several transactions and supports verify-only
+// requests. Apache Kafka has it since 3.5.
 const firstForBrokers = 4
 
 func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg.Response, err error) {
@@ -136,7 +137,7 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 			code, missing = verificationOutcome(&list[0], item.partitions)
 			answers[item.ID] = list[1:]
 		} else if !canVerify && item.Version < 2 {
-			code = protocol.None // the client has added them, as Apache Kafka takes it to have
+			code = protocol.None // assume that the client has added the partitions, as Apache Kafka does
 		}
 		if (code == protocol.ErrConcurrentTransactions || code == protocol.ErrCoordinatorNotAvailable) && time.Now().Before(item.until) {
 			time.AfterFunc(verificationPause, func() { h.verifyRemotely(item) })
@@ -167,7 +168,7 @@ func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, ask
 	}
 	for _, p := range asked {
 		if !answered[p] {
-			return protocol.ErrCoordinatorNotAvailable, nil // it is asked again
+			return protocol.ErrCoordinatorNotAvailable, nil // this code makes the caller retry
 		}
 	}
 	return protocol.None, missing
@@ -180,7 +181,7 @@ func (h *Handlers) verifyRemotely(v remoteVerification) {
 	switch {
 	case !ok || p == nil || p.Leader < 0:
 		v.done(protocol.ErrCoordinatorNotAvailable, nil)
-	case p.Leader == h.NodeID: // since just now
+	case p.Leader == h.NodeID: // this broker has only just become the coordinator
 		v.done(protocol.ErrNotCoordinator, nil)
 	default:
 		h.verifications.Add(p.Leader, v)

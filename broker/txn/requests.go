@@ -46,8 +46,8 @@ func (c *Coordinator) EndTxn(ctx context.Context, id string, p Producer, commit 
 	})
 }
 
-// withProducerID feeds an event to the core. If the core answers that it needs an unused producer id, it gets one and
-// feeds the event again. Few requests need one, and getting one can require a write to the metadata.
+// withProducerID sends an event to the core. If the core replies that it needs an unused producer id, withProducerID
+// allocates one and sends the event again. Few requests need an id, and allocating one can require a metadata write.
 func (c *Coordinator) withProducerID(ctx context.Context, id string, done func(Producer, protocol.ErrorCode), event func(int64, func(producerResult)) any) {
 	answer := func(r producerResult) { done(Producer{ID: r.producerID, Epoch: r.producerEpoch}, r.code) }
 	code := c.Do(id, event(noID, func(r producerResult) {
@@ -86,13 +86,13 @@ type Partitions struct {
 	Partitions         []protocol.TopicPartition
 	TransactionVersion int16 // of the client, see EndTxn
 	Verify             bool  // add nothing
-	// Wait lets the answer wait until the previous transaction is complete. Otherwise the answer is then
+	// Wait delays the answer until the previous transaction is complete. Without it, the answer during that time is
 	// CONCURRENT_TRANSACTIONS.
 	Wait bool
 }
 
-// AddPartitions adds partitions to a transaction or verifies that they are in it. missing
-// are those that are not, in an answer without an error to a request that verifies.
+// AddPartitions adds partitions to a transaction or verifies that they are in it. If a verification completes without an
+// error, done receives in missing the partitions that are not in the transaction.
 func (c *Coordinator) AddPartitions(p Partitions, done func(code protocol.ErrorCode, missing []protocol.TopicPartition)) {
 	if p.TransactionalID == "" {
 		done(protocol.ErrInvalidRequest, nil)
@@ -146,8 +146,8 @@ func (c *Coordinator) Describe(id string) (Description, protocol.ErrorCode) {
 	return d, code
 }
 
-// List describes all transactional ids that keep lets through. While a partition is loading
-// the answer is COORDINATOR_LOAD_IN_PROGRESS, for it would not be whole.
+// List describes all transactional ids for which keep returns true. While a partition is loading it returns
+// COORDINATOR_LOAD_IN_PROGRESS, because the list would be incomplete.
 func (c *Coordinator) List(keep func(*Description) bool) ([]Description, protocol.ErrorCode) {
 	var list []Description
 	for _, p := range c.Partitions() {

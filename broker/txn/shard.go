@@ -8,16 +8,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// markerRetryPause is the pause before markers are sent again that could not be written.
+// markerRetryPause is the pause before failed markers are sent again.
 const markerRetryPause = 100 * time.Millisecond
 
-// shard is the [coordinator.Machine] for one partition of __transaction_state: the core with its transactional ids, and what
-// the core does not know, which is clocks and other partitions.
+// shard is the [coordinator.Machine] for one partition of __transaction_state. It connects the core to clocks and to other
+// partitions, which the core cannot access itself.
 type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *write]
 	loader
-	retries bool // a retryEvent will come
+	retries bool // a retryEvent is already scheduled
 }
 
 type machineActions = coordinator.Actions[*write]
@@ -53,7 +53,7 @@ func (s *shard) Step(event any) machineActions {
 // Written implements [coordinator.Machine].
 func (s *shard) Written(w *write, _ int64, err error) machineActions {
 	if errors.Is(err, coordinator.ErrResigned) {
-		s.core.unloaded = true // requests that waited for the write are not to be judged by a state that has ended
+		s.core.unloaded = true // requests that waited for the write must not be decided on stale state
 	}
 	return s.Step(writtenEvent{write: w, code: coordinator.CodeOf(err)})
 }

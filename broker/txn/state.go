@@ -2,11 +2,11 @@ package txn
 
 import "fmt"
 
-// State is where a transactional id stands. The values are those of Kafka's records.
+// State is the state of a transactional id. The values are those of Kafka's records.
 type State int8
 
-// The states. A transaction is open in Ongoing; from a Prepare state on its outcome stands;
-// in a Complete state the markers are written.
+// The states. In Ongoing the transaction is open. In a Prepare state its outcome is final. In a Complete state all its
+// markers have been written.
 const (
 	Empty State = iota
 	Ongoing

@@ -54,9 +54,9 @@ func CheckAcknowledgements(acks []Acknowledgement, renews bool) error {
 	return nil
 }
 
-// Acknowledge takes a member's acknowledgements, all or none of them; they must have passed
-// CheckAcknowledgements. What lies below the start offset is ignored. If it returns a Write, the
-// acknowledgements count once Stored is called for it.
+// Acknowledge applies a member's acknowledgements, either all or none. They must have passed CheckAcknowledgements. Offsets
+// below the start offset are ignored. If it returns a Write, the acknowledgements take effect when Stored is called for that
+// Write.
 func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgement, l Limits) (*Write, error) {
 	ranges := make([]Range, 0, len(acks))
 	kinds := make([]int8, 0, len(acks))

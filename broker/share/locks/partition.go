@@ -9,8 +9,8 @@ import (
 
 // Limits are the settings of a group that a partition obeys.
 type Limits struct {
-	Deliveries int16 // a record that was delivered so often is given up
-	Records    int64 // most records that are delivered or waiting to be delivered again
+	Deliveries int16 // a record is archived after this many deliveries
+	Records    int64 // the maximum number of records that are acquired or waiting for redelivery
 	LockMs     int64 // how long a record is locked for a member
 }
 
@@ -37,7 +37,7 @@ type span struct {
 	holder string // member that has acquired it
 	lockMs int64  // end of its lock
 
-	// write, if not 0, is the Write that has to be stored before the span is in the state next.
+	// write, if not 0, is the id of the Write that must be stored before the span changes to the state in the field next.
 	write uint64
 	next  DeliveryState
 }
@@ -87,7 +87,7 @@ func appendSpan(spans []span, s span) []span {
 // StartOffset returns the first offset that is not finished.
 func (p *Partition) StartOffset() int64 { return p.start }
 
-// EndOffset returns the offset from which on nothing has been delivered.
+// EndOffset returns the end of the delivered range: no record at or above it has been delivered.
 func (p *Partition) EndOffset() int64 { return p.end }
 
 // advance moves the start offset past finished records, and the end offset back to the last record that was ever
@@ -193,8 +193,8 @@ func (p *Partition) alter(ranges []Range, f func(i int, s span) part) {
 // Range is the offsets of a record batch, or of records that are acknowledged.
 type Range struct {
 	First, Last int64
-	// Skip says of a record batch that it has nothing for the group: markers, or records of an
-	// aborted transaction.
+	// Skip is true for a record batch that has nothing for the group: a transaction marker, or records of an aborted
+	// transaction.
 	Skip bool
 }
 
@@ -202,15 +202,15 @@ type Range struct {
 type Acquisition struct {
 	Member     string
 	NowMs      int64
-	From       int64 // where the log was read, as Next said
+	From       int64 // the offset at which the log was read, as returned by Next
 	MaxRecords int64
 	Exactly    bool  // no more than MaxRecords; else whole record batches
-	BatchSize  int64 // most records in one Batch of the answer, if it can be
+	BatchSize  int64 // a soft limit on the records in one Batch of the result
 }
 
-// Acquire locks available records for a member. found are the record batches that were read from the log, from a.From
-// on. Offsets between them have no record and are archived. It returns the acquired records, and a Write if there is
-// something to store.
+// Acquire locks available records for a member. The parameter found lists the record batches that were read from the log,
+// starting at a.From. Offsets between them have no record and are archived. Acquire returns the acquired records, and a
+// Write if there is something to store.
 func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []Batch, w *Write) {
 	ranges := make([]Range, 0, len(found)+1)
 	at := a.From
@@ -278,7 +278,8 @@ func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []
 	return acquired, w
 }
 
-// appendBatch adds a span to batches, if it can be to the last one, of which limit bounds the size.
+// appendBatch adds a span to batches. It extends the last batch if possible, up to limit records; a limit of 0 means no
+// limit.
 func appendBatch(batches []Batch, s span, limit int64) []Batch {
 	if n := len(batches); n > 0 {
 		b := &batches[n-1]
@@ -290,7 +291,7 @@ func appendBatch(batches []Batch, s span, limit int64) []Batch {
 	return append(batches, Batch{First: s.first, Last: s.last, State: s.state, Deliveries: s.deliveries})
 }
 
-// write returns what is to be stored of batches that have changed.
+// write returns the Write that stores the changed batches.
 func (p *Partition) write(batches []Batch) *Write {
 	finished := int64(0)
 	for i := range p.spans {
