@@ -211,7 +211,7 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 		sg.description = nil
 	}
 	if len(sg.members) == 0 || !topology.equal(sg.topology) {
-		// If it is empty, a deletion of the group may be in flight: write the topology again.
+		// A deletion of an empty group may be on its way to the log, so write the topology again even if it is unchanged.
 		sg.topology, sg.topicsVersion = topology, -1
 		records = append(records, g.topologyRecords()...)
 	}

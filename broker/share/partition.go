@@ -23,25 +23,26 @@ import (
 type sharedPartitions struct {
 	h *Handlers
 
-	mu         sync.Mutex // before sharedPartition.mu
+	mu         sync.Mutex // lock order: before sharedPartition.mu
 	partitions map[sharestate.Key]*sharedPartition
-	readers    map[sharestate.Key]int // sessions that have a partition
+	readers    map[sharestate.Key]int // the number of sessions that include each partition
 	sessions   map[shareMember]*shareSession
-	places     places.Places[shareClient] // of sessions
-	held       places.Places[shareClient] // partitions that the sessions have together
+	places     places.Places[shareClient] // counts the sessions of each client
+	held       places.Places[shareClient] // counts the partitions in the sessions of each client
 }
 
-// newSharedPartitions returns one whose sessions together use about so many bytes of memory.
+// newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2) // as many again are in reserve
+	// places.Places keeps a reserve of the same size.
+	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
 	return &sharedPartitions{h: h, held: places.Places[shareClient]{Most: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 
 // sharedPartition is the state of one share group in one partition, in memory while members read it.
 //
-// load reads the stored state. After that each change is made in core first, and then sent to the share coordinator,
-// one request at a time. If the state in memory can no longer be used, for example because another broker leads the
-// partition, err is set, and the next request loads the state again.
+// The method load reads the stored state. After that, each change is first made in the field core, and then sent to the
+// share coordinator, one request at a time. If the state in memory can no longer be used, for example because another broker
+// leads the partition, err is set, and the next request loads the state again.
 type sharedPartition struct {
 	h           *Handlers
 	key         sharestate.Key
@@ -54,9 +55,9 @@ type sharedPartition struct {
 	err     error // why this copy of the state can no longer be used, or nil
 	epoch   int32 // of the state
 	core    *locks.Partition
-	resets  bool                     // the state is being begun anew, see follow
+	resets  bool                     // the stored state is being reset, see follow
 	fetched bool                     // a fetch has asked for its records
-	waiting map[*shareFetch]struct{} // for records to be available again
+	waiting map[*shareFetch]struct{} // fetches that wait for records to become available
 	unsaved []shareWrite             // what is to be stored next
 	storing bool                     // something is being stored
 	timer   clock.Timer              // for the end of the next lock
@@ -98,7 +99,7 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	return p, nil
 }
 
-// forget makes the next request load a state again, if it is in memory: the stored state has been reset.
+// forget makes the next request reload a state that is in memory. It is called when the stored state has been reset.
 func (s *sharedPartitions) forget(key sharestate.Key) {
 	s.mu.Lock()
 	p := s.partitions[key]
@@ -138,8 +139,8 @@ func (p *sharedPartition) load() {
 				loaded(state, err)
 				return
 			}
-			// The offset is stored before the first read, so that the group gets all records from here on, also if
-			// another broker leads the partition by then.
+			// The offset is stored before the first read, so that the group gets all records from this offset, even if
+			// another broker becomes the leader.
 			u := sharestate.Update{Write: locks.Write{StartOffset: offset}, StateEpoch: state.Epoch, LeaderEpoch: p.leaderEpoch}
 			p.h.writeShareState(p.key, u, func(err error) { loaded(state, err) })
 		})
@@ -307,7 +308,7 @@ func (p *sharedPartition) armLocked() {
 	}
 }
 
-// tick takes back the records whose lock is over.
+// tick releases the records whose lock has expired.
 func (p *sharedPartition) tick() {
 	p.mu.Lock()
 	p.timerMs = 0
@@ -397,7 +398,7 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 		a.Member, a.NowMs, a.From = member, p.h.nowMs(), from
 		p.change(func(core *locks.Partition, limits locks.Limits) (w *locks.Write, _ error) {
 			if _, ok := core.Next(limits); !ok {
-				return nil, nil // others have taken them
+				return nil, nil // other members have acquired the records since they were read
 			}
 			got.batches, w = core.Acquire(a, found, limits)
 			return w, nil
@@ -410,8 +411,8 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 	}
 }
 
-// follow adapts the state to records that the log has lost: at its beginning by retention, or at its end because a
-// replica that lacked them was elected leader.
+// follow adapts the state when the log has lost records: at its start through retention, or at its end because a replica
+// that lacked them was elected leader.
 func (p *sharedPartition) follow(l *log.Log) {
 	p.mu.Lock()
 	if p.core == nil || p.resets {
@@ -449,11 +450,12 @@ func (p *sharedPartition) reset(offset int64) {
 		}})
 }
 
-// foundBatches returns the offsets of the record batches that were read, and the places where they begin in records.
-// Batches that have no records for the group, such as markers and aborted transactions, are marked with Skip.
+// foundBatches returns the offset ranges of the record batches that were read. places[i] is the byte position in records at
+// which batch i starts. Batches that have no records for the group, such as markers and aborted transactions, are marked
+// with Skip.
 func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitted bool) (found []locks.Range, places []int, err error) {
 	ongoing := map[int64]bool{} // producers in an aborted transaction
-	// The log has them in the order in which they ended.
+	// The log lists aborted transactions in the order in which they ended. Sort them by first offset.
 	slices.SortFunc(aborted, func(a, b log.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	for at := 0; at < len(records); {
 		_, _, size, err := protocol.PeekBatch(records[at:])
@@ -485,7 +487,7 @@ func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitte
 	return found, append(places, len(records)), nil
 }
 
-// cutRecords cuts off the record batches before and behind those that were acquired.
+// cutRecords trims the record batches before and after those that were acquired.
 func cutRecords(records []byte, found []locks.Range, places []int, batches []locks.Batch) []byte {
 	first := slices.IndexFunc(found, func(r locks.Range) bool { return r.Last >= batches[0].First })
 	last := first

@@ -12,21 +12,21 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Epochs that mean something else in requests of a share session (KIP-932).
+// Special epochs in the requests of a share session (KIP-932).
 const (
 	shareSessionOpens  = 0
 	shareSessionCloses = -1
 )
 
-// shareMember names a session: a member has one at each broker.
+// shareMember identifies a session. A member has one session on each broker.
 type shareMember struct{ group, member string }
 
-// shareSession is what a broker remembers between the requests of a member of a share group: which
-// partitions it reads, and that it is there. It ends with the connection that opened it, and what the
-// member has acquired is then available again. Its fields are guarded by sharedPartitions.mu.
+// shareSession is what a broker remembers between the requests of a share group member: that the member is connected, and
+// which partitions it reads. The session ends with the connection that opened it, and the member's acquired records then
+// become available again. Its fields are guarded by sharedPartitions.mu.
 type shareSession struct {
 	shareMember
-	client     shareClient // no other principal may go on with it
+	client     shareClient // no other principal may use the session
 	connection uint64
 	epoch      int32            // that the next request must carry
 	partitions []sharestate.Key // in the order in which they were asked for; replaced, not changed
@@ -75,7 +75,7 @@ func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
 	session.partitions = slices.Clone(session.partitions)
-	s.joinLocked(session, r.add) // first: a partition that is only acknowledged is in both
+	s.joinLocked(session, r.add) // Add before removing: a partition that is only acknowledged is in both r.add and r.forget
 	for _, key := range r.forget {
 		if _, ok := session.has[key]; ok {
 			delete(session.has, key)
@@ -91,7 +91,8 @@ func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.
 	return session.partitions, protocol.None
 }
 
-// hasRoomLocked reports whether a client's session that has some partitions may also get those in add.
+// hasRoomLocked reports whether the client's limit allows a session to add the partitions in add. Partitions in the set has
+// are already in the session and do not count.
 func (s *sharedPartitions) hasRoomLocked(client shareClient, has map[sharestate.Key]struct{}, add []sharestate.Key) bool {
 	if s.held.HasRoom(client, len(add)) {
 		return true
@@ -108,7 +109,7 @@ func (s *sharedPartitions) hasRoomLocked(client shareClient, has map[sharestate.
 // joinLocked adds keys to a session's partitions.
 func (s *sharedPartitions) joinLocked(session *shareSession, add []sharestate.Key) {
 	for _, key := range add {
-		key.Group = session.group // one copy of the text for all
+		key.Group = session.group // share one copy of the string
 		if _, ok := session.has[key]; !ok {
 			session.has[key] = struct{}{}
 			session.partitions = append(session.partitions, key)
@@ -118,7 +119,7 @@ func (s *sharedPartitions) joinLocked(session *shareSession, add []sharestate.Ke
 	}
 }
 
-// leaveLocked counts a partition that a session has given up.
+// leaveLocked updates the counts after a partition has been removed from a session.
 func (s *sharedPartitions) leaveLocked(session *shareSession, key sharestate.Key) {
 	s.held.Add(session.client, -1)
 	if s.readers[key]--; s.readers[key] <= 0 {
@@ -167,7 +168,7 @@ func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.E
 	}
 	s.mu.Unlock()
 	if old != nil {
-		// What came over a connection that is gone cannot be acknowledged any more.
+		// Records that were delivered over the old connection can no longer be acknowledged, so release them.
 		s.end(old, old.connection != r.connection)
 	}
 	return next.partitions, protocol.None
@@ -207,8 +208,8 @@ func (s *sharedPartitions) deleteLocked(session *shareSession) {
 	s.places.Add(session.client, -1)
 }
 
-// end releases the partitions of a session that is no longer in the table. With releases, the records that the member
-// has acquired become available again.
+// end releases the partitions of a session that is no longer in the table. If the parameter releases is true, the records
+// that the member has acquired become available again.
 func (s *sharedPartitions) end(session *shareSession, releases bool) {
 	if releases {
 		// Partitions that the session has forgotten may have records of the member too.

@@ -14,13 +14,13 @@ import (
 type shareStateCall struct {
 	api         int16 // KeyInitializeShareGroupState to KeyReadShareGroupStateSummary
 	key         sharestate.Key
-	epoch       int32 // the state's to initialize it, the leader's to read it
-	startOffset int64 // to initialize it
+	epoch       int32 // the state epoch for Initialize, the leader epoch for Read
+	startOffset int64 // for Initialize
 	update      sharestate.Update
 	done        func(shareStateAnswer, error)
 
-	once  bool      // it is not tried again where there is no coordinator
-	until time.Time // how long it is
+	once  bool      // do not retry if the coordinator is unavailable
+	until time.Time // the deadline for retries
 }
 
 // shareStateAnswer is the result of a call that reads a state or its summary.
@@ -85,7 +85,7 @@ func shareStateError(err error) error {
 	return protocol.ErrUnknownServerError
 }
 
-// serveShareState has the coordinator of this broker carry out a call.
+// serveShareState carries out a call on this broker's own coordinator.
 func (h *Handlers) serveShareState(call *shareStateCall) {
 	done := func(err error) { call.done(shareStateAnswer{}, err) }
 	switch call.api {
@@ -119,7 +119,7 @@ func (h *Handlers) writeShareState(key sharestate.Key, u sharestate.Update, done
 		done: func(_ shareStateAnswer, err error) { done(shareStateError(err)) }})
 }
 
-// shareStateRequest makes one request of calls of one kind for one group. Each has a topic of its own.
+// shareStateRequest builds one request from calls that have the same API and group. Each call gets its own topic entry.
 func shareStateRequest(calls []shareStateCall) kmsg.Request {
 	group := calls[0].key.Group
 	switch calls[0].api {
@@ -170,9 +170,9 @@ func shareStateRequest(calls []shareStateCall) kmsg.Request {
 	return req
 }
 
-// answerShareStates gives each call its part of the response. Apache Kafka answers in another order than that of the request,
-// and only once for a partition that several calls name. It is then unknown which of them the answer is for, so they are
-// sent again.
+// answerShareStates gives each call its part of the response. Apache Kafka does not answer in request order, and answers
+// only once for a partition that several calls name. It is then unknown which call the answer is for, so those calls are
+// retried.
 func answerShareStates(calls []shareStateCall, response kmsg.Response, err error) {
 	if err != nil {
 		for i := range calls {
@@ -206,7 +206,7 @@ type shareStateOutcome struct {
 	err    error
 }
 
-// shareStateOutcomes returns the outcomes in a response by their keys, those of one key in their order.
+// shareStateOutcomes returns the outcomes in a response by key. The outcomes of one key keep their order.
 func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key][]shareStateOutcome {
 	outcomes := map[sharestate.Key][]shareStateOutcome{}
 	add := func(topic protocol.UUID, partition int32, code int16, message *string, answer shareStateAnswer) {

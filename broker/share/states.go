@@ -37,8 +37,7 @@ type shareStates struct{ h *Handlers }
 // shareStateTimeout bounds how long a change of a state is waited for.
 const shareStateTimeout = 10 * time.Second
 
-// Initialize begins states anew, each at the offset where the group is to begin; see
-// group.ShareStates.
+// Initialize creates or resets states, each at the offset where the group should start; see group.ShareStates.
 func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.SharedPartition, done func([]error)) {
 	go func() { // the topic may have to be made first
 		ctx, cancel := context.WithTimeout(s.h.Done, shareStateTimeout)
@@ -74,7 +73,7 @@ func (s shareStates) Delete(groupID string, partitions []group.SharedPartition, 
 	}, done)
 }
 
-// each calls f for all partitions, and done when all have an outcome or time is over.
+// each calls f for every partition. It calls done when all partitions have an outcome, or after shareStateTimeout.
 func (s shareStates) each(partitions []group.SharedPartition, f func(p *group.SharedPartition, done func(error)), done func([]error)) {
 	type outcome struct {
 		i   int

@@ -24,7 +24,7 @@ type Storage interface {
 type Options struct {
 	Storage       Storage       // required
 	PruneInterval time.Duration // how often records that are not needed any more are deleted; 5 minutes
-	Logger        *slog.Logger  // discards
+	Logger        *slog.Logger  // default: discard
 
 	// HasTopic reports whether a topic exists, as far as this broker knows now. It must not block. By default all
 	// topics exist.
@@ -63,20 +63,20 @@ func (c *Coordinator) PartitionFor(k Key) (partition int32, ok bool) {
 	return c.ledPartitions.PartitionFor(k.String())
 }
 
-// do has the shard of a key change its states by f, and calls done when what f returns is written.
+// do runs f on the states of the key's shard, and calls done when the record that f returns is replicated.
 func (c *Coordinator) do(k Key, f func(m states, nowMs int64) (*record, error), done func(error)) {
 	if code := c.Do(k.String(), request{f, done}); code != protocol.None {
 		done(code)
 	}
 }
 
-// Initialize begins a state, or begins it anew, at a start offset, which may be [locks.NoOffset].
+// Initialize creates or resets a state. The start offset may be [locks.NoOffset].
 func (c *Coordinator) Initialize(k Key, epoch int32, startOffset int64, done func(error)) {
 	c.do(k, func(m states, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
 }
 
-// Read returns a state to the leader of the partition in leaderEpoch. Leaders before it are refused
-// from then on.
+// Read returns a state to the partition's leader, whose epoch is leaderEpoch. After that, leaders with an older epoch are
+// rejected.
 func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, error)) {
 	var found locks.State
 	c.do(k, func(m states, nowMs int64) (r *record, err error) {

@@ -24,7 +24,7 @@ func (m snapshotOffsets) note(key, value []byte, offset int64) {
 	}
 }
 
-// oldest returns the offset of the oldest snapshot that is needed, or next if there is none.
+// oldest returns the offset of the oldest snapshot that is still needed. If there is none, it returns the parameter next.
 func (m snapshotOffsets) oldest(next int64) int64 {
 	for _, offset := range m {
 		next = min(next, offset)

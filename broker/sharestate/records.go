@@ -11,7 +11,7 @@ import (
 
 // Versions of record keys in __share_group_state.
 const (
-	keySnapshot int16 = 0 // everything
+	keySnapshot int16 = 0 // the whole state
 	keyUpdate   int16 = 1 // what has changed since the record before
 )
 
@@ -75,7 +75,7 @@ func parseKey(b []byte) (k Key, version int16, err error) {
 	return k, version, r.Err()
 }
 
-// apply takes over a record of the log.
+// apply applies a record that was read from the log.
 func (m states) apply(keyBytes, value []byte) error {
 	k, version, err := parseKey(keyBytes)
 	if err != nil {

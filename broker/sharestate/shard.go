@@ -17,15 +17,16 @@ type shard struct {
 	reader      coordinator.Reader
 
 	states    states
-	unwritten int             // changes without an outcome
+	unwritten int             // the number of changes whose write has not completed
 	snapshots snapshotOffsets // of the log
-	next      int64           // offset behind the newest record
-	missing   topicsDeleted   // topics that removeOrphans has not found the last time
+	next      int64           // the offset after the newest record
+	missing   topicsDeleted   // topics that the last run of removeOrphans did not find
 }
 
 // Events of a shard.
 type (
-	// request changes states by f, or only reads them. done is called when the record that f returns is replicated.
+	// request is an event that runs f to change or read the states. done is called when the record that f returns is
+	// replicated.
 	request struct {
 		f    func(m states, nowMs int64) (*record, error)
 		done func(error)
@@ -36,8 +37,8 @@ type (
 	pruneEvent struct{}
 )
 
-// change is a record to write, and the function to call when it is replicated. A change without a record waits until
-// all records before it are.
+// change is a record to write, and the function to call when it is replicated. A change without a record is a barrier that
+// completes when all earlier records are replicated.
 type change struct {
 	record
 	done func(error)
@@ -108,7 +109,7 @@ func (s *shard) request(e request) actions {
 		return actions{Replies: []func(){func() { e.done(err) }}}
 	}
 	if r == nil {
-		r = new(record) // the answer may be made of what is not written yet
+		r = new(record) // wait for earlier writes, because the answer may depend on them
 	}
 	return s.write(change{*r, e.done})
 }
@@ -131,7 +132,7 @@ func (s *shard) Written(c *change, offset int64, err error) actions {
 	return actions{Replies: []func(){func() { c.done(err) }}, Reload: err != nil}
 }
 
-// Unload implements [coordinator.Machine]. Nothing waits besides writes.
+// Unload implements [coordinator.Machine]. It has nothing to do, because requests wait only for writes.
 func (s *shard) Unload() actions { return actions{} }
 
 func (s *shard) removeTopics(gone topicsDeleted) actions {

@@ -120,7 +120,7 @@ func (m states) write(k Key, u *Update, nowMs int64) (*record, error) {
 	return &r, nil
 }
 
-// record changes a state and returns what is to be written of it.
+// record applies an update to a state, and returns the record to write: a snapshot or an update.
 func (m states) record(k Key, u *Update, nowMs int64) record {
 	s := m[k]
 	s.change(u)

@@ -12,7 +12,7 @@ const (
 	Available    DeliveryState = 0 // to be delivered, for the first time or again
 	Acquired     DeliveryState = 1 // locked for a member; never stored
 	Acknowledged DeliveryState = 2
-	Archiving    DeliveryState = 3 // archived by an Apache Kafka that has yet to write its dead letter; never stored by us
+	Archiving    DeliveryState = 3 // Apache Kafka has yet to write its dead letter; this broker never stores it
 	Archived     DeliveryState = 4 // given up: rejected, delivered too often, or no record at all
 )
 
@@ -26,7 +26,7 @@ type Batch struct {
 	Deliveries  int16
 }
 
-// canJoin is that of spans.
+// canJoin reports whether two batches can be merged. See span.canJoin.
 func (b *Batch) canJoin(next *Batch) bool {
 	return b.Last+1 == next.First && (b.State.isFinal() && next.State.isFinal() || b.State == next.State && b.Deliveries == next.Deliveries)
 }
@@ -45,22 +45,21 @@ type State struct {
 // Write is a change of the stored state.
 type Write struct {
 	StartOffset int64
-	Finished    int32 // offsets from StartOffset on that are not delivered again
+	Finished    int32 // how many offsets at or above StartOffset are finished
 	Batches     []Batch
-	Dead        []DeadLetters // to be written before
+	Dead        []DeadLetters // dead letters to write before the state is stored
 
 	id uint64
 }
 
-// DeadLetters are records that are given up although they are there.
+// DeadLetters is a range of records that exist in the log, but that the group has given up on.
 type DeadLetters struct {
 	First, Last int64
 	Deliveries  int16
 	Rejected    bool // by a member; else it was delivered too often
 }
 
-// Merge puts newer batches over older ones and drops what lies below the start offset. It changes
-// neither.
+// Merge overlays the newer batches on the old ones, and drops offsets below start. It modifies neither slice.
 func Merge(old, newer []Batch, start int64) []Batch {
 	if len(newer) == 0 && (len(old) == 0 || old[0].First >= start) {
 		return old
@@ -79,7 +78,7 @@ func Merge(old, newer []Batch, start int64) []Batch {
 		}
 		merged = append(merged, b)
 	}
-	at := int64(0) // up to here all is merged
+	at := int64(0) // all offsets below this one have been merged
 	for i := range newer {
 		n := newer[i]
 		if n.First = max(n.First, at); n.First > n.Last {
