@@ -14,9 +14,9 @@ import (
 // maxConnections limits the connections, because they take file descriptors that the logs may need.
 const maxConnections = 32
 
-// connections is a listener that never waits for a free place, because liveness probes would have to wait too. If there
-// are too many connections, it closes one without a request in progress: the one that has been idle longest, of the
-// client with the most connections.
+// connections is a listener that never waits for a free connection slot, because liveness probes would have to wait too. If
+// there are too many connections, it closes one that has no request in progress. It picks the client with the most
+// connections, and closes that client's longest idle one.
 type connections struct {
 	net.Listener
 

@@ -41,7 +41,7 @@ type Broker interface {
 type Options struct {
 	Address string       // host:port; port 0 takes a free one
 	Version string       // of the program
-	Logger  *slog.Logger // discards
+	Logger  *slog.Logger // default: discard
 }
 
 // Server is an open administration port.
@@ -100,9 +100,9 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 // SetBroker makes the port report on b from now on.
 func (s *Server) SetBroker(b Broker) { s.broker.Store(&b) }
 
-// SetForming makes /readyz succeed for half a minute, until there is a broker. The caller knows that this node waits for others
-// to begin a new cluster. Kubernetes replaces a pod with a faulty configuration only once the pods that it has replaced before
-// are ready, and they wait for just that pod.
+// SetForming makes /readyz succeed for half a minute, or until there is a broker. It is called while this node waits for
+// other nodes in order to form a new cluster. Without it a rollout could deadlock: Kubernetes replaces a misconfigured pod
+// only when the pods it has already replaced are ready, and those are waiting for that very pod.
 func (s *Server) SetForming() { s.forming.Store(time.Now().UnixNano()) }
 
 // Close closes the port. Requests in progress are cut off.
@@ -140,8 +140,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		if r.ContentLength != 0 {
-			// A proxy in front may take other bytes for the body than this server does. Then the next bytes on this
-			// connection could belong to another client's request, so the connection is closed.
+			// A proxy in front may disagree with this server about where the body ends. The next bytes on this connection
+			// could then belong to another client's request, so the connection is closed.
 			w.Header().Set("Connection", "close")
 		}
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -212,7 +212,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	}
 	own, err := os.Hostname()
 	own = strings.ToLower(own)
-	return err == nil && own != "" && host == own // not with a domain behind it: that may be any site's
+	return err == nil && own != "" && host == own // not with a domain appended: any site could own that name
 }
 
 func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {

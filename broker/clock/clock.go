@@ -1,7 +1,8 @@
-// Package clock is the time by which records, sessions, transactions and credentials expire. A test can move it.
+// Package clock provides the time by which records, sessions, transactions and credentials expire. A test can move it
+// forward.
 //
-// A server has a nil [Clock], which is the system's time and nothing else. Time limits among brokers, of requests and of
-// connections never use a Clock: a test that moves it by a week must not lose its cluster.
+// In production the [Clock] is nil, which means plain system time. Timeouts between brokers, and those of requests and
+// connections, never use a Clock, so that a test can advance it by a week without breaking its cluster.
 package clock
 
 import (
@@ -11,11 +12,11 @@ import (
 	"time"
 )
 
-// Clock runs like the system's clock, and is ahead of it by the sum of all calls of Advance. The zero value is ready for
-// use. All methods may be called from any goroutine, and all but Advance on a nil Clock.
+// Clock runs like the system clock, but is ahead of it by the sum of all calls to Advance. The zero value is ready for use.
+// All methods are safe for concurrent use, and all except Advance may be called on a nil Clock.
 type Clock struct {
 	ahead     atomic.Int64 // nanoseconds; changed with mu held
-	advancing sync.Mutex   // one Advance at a time; before mu
+	advancing sync.Mutex   // serializes Advance; lock order: before mu
 
 	mu     sync.Mutex // never held while a timer or a check runs
 	timers map[*timer]struct{}
@@ -30,7 +31,7 @@ func (c *Clock) Now() time.Time {
 	return time.Now().Add(time.Duration(c.ahead.Load()))
 }
 
-// Timer is a call that waits for its time. Its methods are those of [time.Timer].
+// Timer is a scheduled call. Its methods behave like those of [time.Timer].
 type Timer interface {
 	Reset(d time.Duration) bool
 	Stop() bool
@@ -46,7 +47,7 @@ func (c *Clock) AfterFunc(d time.Duration, f func()) Timer {
 	return t
 }
 
-// timer is a Timer of a clock that can be moved. It waits as long as it is in Clock.timers.
+// timer is the Timer of a non-nil Clock. It is pending as long as it is in Clock.timers.
 type timer struct {
 	clock *Clock
 	f     func()
@@ -98,11 +99,11 @@ func (t *timer) fire() {
 type check struct {
 	interval time.Duration
 	f        func()
-	next     time.Duration // since the beginning of the Advance that is under way, which alone uses it
+	next     time.Duration // when it runs next, relative to the start of the current Advance; used only by Advance
 }
 
-// OnAdvance names periodic work that the caller does every interval of the system's time. Advance does it too, for the
-// time that it skips, until stop is called. A call of f may still be under way when stop returns.
+// OnAdvance registers periodic work that the caller runs every interval of system time. Advance then also runs it for the
+// time that it skips, until the returned function stop is called. A call of f may still be running when stop returns.
 func (c *Clock) OnAdvance(interval time.Duration, f func()) (stop func()) {
 	if c == nil {
 		return func() {}
@@ -118,8 +119,8 @@ func (c *Clock) OnAdvance(interval time.Duration, f func()) (stop func()) {
 	}
 }
 
-// lateness bounds the work of a long Advance. The pause between two runs of a check is its interval, or this fraction of
-// the time skipped so far if that is longer. So a year takes some hundred runs, not millions.
+// lateness bounds the work of a long Advance. The pause between two runs of a check is its interval or, if that is longer,
+// the time skipped so far divided by lateness. So a year takes a few hundred runs, not millions.
 const lateness = 32
 
 // Advance moves the clock forward by d. It stops at each timer and each check on the way, in the order of their times,

@@ -199,7 +199,7 @@ func changesOf(msg kmsg.Request) []audit.Change {
 				}
 				parts = append(parts, part.Type+"="+name)
 			}
-			entity := fmt.Sprintf("Quota:%.1000s", strings.Join(parts, ",")) // cut, because each change repeats it
+			entity := fmt.Sprintf("Quota:%.1000s", strings.Join(parts, ",")) // truncated, because each change repeats it
 			for _, op := range e.Ops {
 				what := fmt.Sprintf("%s=%v", op.Key, op.Value)
 				if op.Remove {

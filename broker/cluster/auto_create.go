@@ -69,7 +69,7 @@ func (h *Handlers) newTopic(name string) metadata.NewTopic {
 			Configs: []metadata.ConfigEntry{
 				entry("cleanup.policy", "compact"), entry("compression.type", "uncompressed"),
 				entry("segment.bytes", strconv.Itoa(int(c.Transaction.StateLogSegmentBytes))),
-				// A higher number than the replicas that exist would prevent all transactions.
+				// A value above the replication factor would make all transactions fail.
 				entry("min.insync.replicas", strconv.Itoa(int(min(c.Transaction.StateLogMinISR, int32(factor))))), entry("unclean.leader.election.enable", "false"),
 			}}
 	case metadata.ShareStateTopic:

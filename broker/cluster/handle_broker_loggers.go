@@ -93,7 +93,7 @@ func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConf
 	return nil
 }
 
-// isThisNode is isThisBroker with the messages that Apache uses when loggers are altered.
+// isThisNode is like isThisBroker, but has the messages that Apache uses when loggers are altered.
 func (h *Handlers) isThisNode(name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {

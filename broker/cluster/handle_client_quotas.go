@@ -134,7 +134,7 @@ func (h *Handlers) HandleDescribeClientQuotas(r *server.Request) {
 	r.Reply(resp)
 }
 
-// quotaKeys are the quotas in the order in which Apache's answers have up to three of them.
+// quotaKeys lists the quotas in the order that Apache's responses use for entities with up to three quotas.
 var quotaKeys = []string{"consumer_byte_rate", "controller_mutation_rate", "request_percentage", "producer_byte_rate"}
 
 // sortQuotas puts entities with fewer parts first, and the quotas of each one in Apache's order.

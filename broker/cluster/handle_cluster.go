@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeCluster, key 60, v0-v2 (KIP-700, KIP-919, KIP-1073): the brokers. Needs
-// nothing, and Describe on the cluster for the authorized operations.
+// HandleDescribeCluster, key 60, v0-v2 (KIP-700, KIP-919, KIP-1073): the brokers. Needs no permission, except Describe on
+// the cluster to get the authorized operations.
 func (h *Handlers) HandleDescribeCluster(r *server.Request) {
 	req := r.Msg.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()
@@ -276,8 +276,8 @@ func (h *Handlers) HandleElectLeaders(r *server.Request) {
 		r.Reply(resp)
 		return
 	}
-	// The timeout limits the wait until the new leaders lead. Here they do when the store returns, so 0 is enough, as on
-	// brokers with ZooKeeper. KRaft refuses 0.
+	// The timeout limits the wait for the new leaders to take over. Here they have taken over when the store returns, so a
+	// timeout of 0 is enough, as on brokers with ZooKeeper. KRaft rejects 0.
 	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
 	if req.TimeoutMillis <= 0 {
 		ctx = r.Context()

@@ -78,8 +78,8 @@ func (h *Handlers) HandleDescribeConfigs(r *server.Request) {
 	w.Reply()
 }
 
-// describedResource identifies a resource of a request, to find those that it names twice. Of all broker ids, only the id
-// of this broker gets an answer, so describedResourceOf makes no difference between ids.
+// describedResource identifies a resource in a request, so that repetitions can be detected. Only this broker's own id gets
+// an answer, so describedResourceOf treats all broker ids as the same resource.
 type describedResource struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -235,8 +235,8 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 	r.Reply(resp)
 }
 
-// alterErrors returns a function that gives the error of a resource: its result from the store, or failed if the store has
-// none.
+// alterErrors returns a function that gives the error for a resource: its result from the store or, if the store returned
+// none, the parameter failed.
 func alterErrors(results []metadata.ConfigResult, failed error) func(metadata.ConfigResource) error {
 	errs := make(map[metadata.ConfigResource]error, len(results))
 	for i := range results {

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// noTimestamp stands for a time in the answer to a request that was refused before anything else was checked.
+// noTimestamp is used for the timestamps in a response when the request fails one of the initial checks.
 const noTimestamp = -1
 
 // mayUseTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token.

@@ -130,7 +130,8 @@ func (h *Handlers) isDeleted(d *deletion) bool {
 		d.out.ErrorCode, d.out.LowWatermark = request.ErrorCode(err), -1
 	case low < d.offset && d.out.ErrorCode != 0:
 		return false
-	case low < d.offset: // the answer if the timeout passes first; as on Apache, it has the low watermark from the beginning of the wait
+	case low < d.offset:
+		// Prepare the answer for a timeout. As on Apache, it has the low watermark from the start of the wait.
 		d.out.ErrorCode, d.out.LowWatermark = int16(protocol.ErrRequestTimedOut), low
 		return false
 	default:

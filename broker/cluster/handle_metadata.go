@@ -16,9 +16,9 @@ import (
 // HandleMetadata, key 3, v0-v13 (KIP-4, KIP-430, KIP-516): brokers and topics. It creates missing topics if
 // auto.create.topics.enable allows it. Needs Describe on each topic, and Create on the cluster or the topic to create one.
 //
-// The answer that creates a topic already names its leader, which Apache cannot do: clients of 2015 give up otherwise.
-// There is one exception. If a topic of the same name was deleted before, the first answer from v1 on says that the topic
-// does not exist.
+// The response to the request that creates a topic already names the leader, which Apache cannot do. Clients from 2015 give
+// up otherwise. There is one exception: if a topic of the same name was deleted earlier, the first response (v1 and later)
+// says that the topic does not exist.
 func (h *Handlers) HandleMetadata(r *server.Request) {
 	req := r.Msg.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()

@@ -88,8 +88,8 @@ func describeQuorum(out *kmsg.DescribeQuorumResponseTopicPartition, q metadata.Q
 	}
 }
 
-// HandleUnregisterBroker, key 64, v0 (KIP-500): removes the registration of a broker that will not come back. Needs Alter
-// on the cluster. A broker refuses to remove itself. Apache would remove it, and a broker would run that the cluster does
+// HandleUnregisterBroker, key 64, v0 (KIP-500): removes the registration of a broker that will not come back. Needs Alter on
+// the cluster. A broker refuses to remove itself. Apache allows that, which leaves a running broker that the cluster does
 // not know.
 func (h *Handlers) HandleUnregisterBroker(r *server.Request) {
 	req := r.Msg.(*kmsg.UnregisterBrokerRequest)
@@ -157,7 +157,7 @@ func (h *Handlers) HandleRemoveRaftVoter(r *server.Request) {
 	r.Reply(resp)
 }
 
-// controllerRegistry is a store under controllers that register, as those of Apache Kafka do.
+// controllerRegistry is implemented by a store whose controllers register themselves, as those of Apache Kafka do.
 type controllerRegistry interface {
 	UnregisterController(ctx context.Context, id int32) error
 }

@@ -22,7 +22,7 @@ type Options struct {
 	Tokens   *security.Tokens
 	// MoveReplica moves a replica of this broker to another data directory.
 	MoveReplica func(partition protocol.TopicPartition, dir string) error
-	// WaitLoaded returns when the coordinator of an internal topic has loaded what this broker leads.
+	// WaitLoaded blocks until the coordinator of an internal topic has loaded the partitions that this broker leads.
 	WaitLoaded func(ctx context.Context, topic string) error
 }
 

@@ -18,7 +18,7 @@ import (
 // creations serializes the creation of internal topics.
 type creations struct {
 	mu      sync.Mutex
-	failing map[string]*request.RetryLog // by topic; clients ask much more often than is logged
+	failing map[string]*request.RetryLog // by topic; limits the log, because clients retry often
 	later   map[string]bool              // topics that createLater creates
 }
 
@@ -122,7 +122,7 @@ func hostCount(image *metadata.Image) int {
 	return count
 }
 
-// createLater creates an internal topic that a client needs as soon as there are enough brokers.
+// createLater waits until there are enough brokers, and then creates an internal topic that a client has asked for.
 func (h *Handlers) createLater(name string, brokers int) {
 	enough := make(chan struct{}, 1)
 	look := func(_ *metadata.Delta, image *metadata.Image) {

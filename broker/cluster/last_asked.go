@@ -17,8 +17,8 @@ type askedPartition[V any] struct {
 	value V
 }
 
-// lastAsked returns the topics and partitions of a request in the order of the answer, as on Apache. If the request names
-// a partition more than once, it has the position of the first and the value of the last.
+// lastAsked returns the topics and partitions of a request in response order, as on Apache. A partition that the request
+// names more than once keeps the position of its first occurrence and the value of its last.
 func lastAsked[V any](asked iter.Seq2[protocol.TopicPartition, V]) (topics []askedTopic[V]) {
 	type place struct{ topic, partition int }
 	byTopic, places := map[string]int{}, map[protocol.TopicPartition]place{}

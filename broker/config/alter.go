@@ -17,8 +17,8 @@ import (
 type Schema struct {
 	// Current returns the configuration in effect on this broker.
 	Current func() *Config
-	// Security returns what is wrong with the TLS and SASL settings of a configuration that this broker would have. They
-	// are not checked if Security is nil.
+	// Security validates the TLS and SASL settings of the configuration that this broker would have after the change. If
+	// Security is nil, they are not checked.
 	Security func(next *Config) error
 	// Node is the id of this broker.
 	Node int32
@@ -128,7 +128,7 @@ func invalid(name, value string, err error) string {
 	return fmt.Sprintf("Invalid value %s for configuration %s: %s", value, name, err)
 }
 
-// ValidateTopic checks all own settings of a topic. Its errors are INVALID_CONFIG.
+// ValidateTopic checks all settings that are set on a topic. Its errors are INVALID_CONFIG.
 func (c *Config) ValidateTopic(values map[string]string) error {
 	for _, name := range sortedKeys(values) {
 		if Lookup(ScopeTopic, name) == nil {
@@ -213,7 +213,7 @@ func checkConnectionOverride(entry string) error {
 	return nil
 }
 
-// ValidateGroup checks all own settings of a group. Its errors are INVALID_CONFIG.
+// ValidateGroup checks all settings that are set on a group. Its errors are INVALID_CONFIG.
 func (c *Config) ValidateGroup(values map[string]string) error {
 	bad := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidConfig, format, args...)
@@ -276,7 +276,7 @@ func refuseAssignmentTags(key string, tags []string) string {
 	return ""
 }
 
-// groupLong returns a numeric setting of a group that has these own settings, all valid.
+// groupLong returns a numeric setting of a group. The map own holds the group's overrides, which must be valid.
 func (c *Config) groupLong(own map[string]string, name string) int64 {
 	v, ok := own[name]
 	if !ok {

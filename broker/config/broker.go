@@ -47,7 +47,7 @@ type OpenID struct {
 	Issuer     string   `key:"barnabas.console.oidc.issuer"` // empty: there is no provider
 	ClientID   string   `key:"barnabas.console.oidc.client.id"`
 	Scopes     []string `key:"barnabas.console.oidc.scopes"`
-	ConsoleURL string   `key:"barnabas.console.url"` // empty: what the browser has asked for
+	ConsoleURL string   `key:"barnabas.console.url"` // empty: the URL that the browser requested
 }
 
 // DelegationTokens has the settings of delegation tokens (KIP-48). They are read at start. The secret that signs the
@@ -186,8 +186,8 @@ type Metadata struct {
 	// Controllers are the entries of controller.quorum.voters or controller.quorum.bootstrap.servers, including this
 	// node if it is among them. Entries of the latter have no id: it is -1.
 	Controllers []Voter
-	// NoBroker is set on a node that only stores the metadata, and NoController on one that only follows it, by
-	// process.roles.
+	// NoBroker is set on a node that only stores the metadata, and NoController on a node that only follows it. Both come
+	// from process.roles.
 	NoBroker, NoController bool
 	// ControllerListener and ControllerProtocol tell how to connect to controllers. The listener is the first of
 	// controller.listener.names. A node that is not a controller does not have it among its own listeners.
@@ -198,7 +198,7 @@ type Metadata struct {
 	PreviousSecret     string `key:"barnabas.cluster.secret.previous"` // empty: none
 }
 
-// Group is the group coordinator.
+// Group has the settings of the group coordinator.
 type Group struct {
 	MinSessionTimeout             time.Duration `key:"group.min.session.timeout.ms"`
 	StreamsDescriptions           bool          // group.streams.topology.description.plugin.class names Apache's plugin that keeps them in memory
@@ -264,7 +264,7 @@ type ShareState struct {
 	DeadLetterCreate  bool          `key:"errors.deadletterqueue.auto.create.topics.enable"`
 }
 
-// Transaction is the transaction coordinator.
+// Transaction has the settings of the transaction coordinator.
 type Transaction struct {
 	MaxTimeout                  time.Duration `key:"transaction.max.timeout.ms"`
 	IDExpiration                time.Duration `key:"transactional.id.expiration.ms"`
@@ -278,7 +278,7 @@ type Transaction struct {
 	TwoPhaseCommitEnable        bool          `key:"transaction.two.phase.commit.enable"`
 }
 
-// Quota is the windows that quotas are measured in.
+// Quota has the settings for the windows over which quotas are measured.
 type Quota struct {
 	WindowCount             int           `key:"quota.window.num"`
 	WindowSize              time.Duration `key:"quota.window.size.seconds"`

@@ -102,9 +102,9 @@ func (c *Config) defaultOf(name string) (string, bool) {
 	return k.Default, true
 }
 
-// ListenerValue returns the effective value of a key for one listener: the value under
-// listener.name.<listener>.<mechanism>., else under listener.name.<listener>., else the
-// plain one. An empty mechanism skips the first.
+// ListenerValue returns the effective value of a key for one listener. It tries the prefix
+// listener.name.<listener>.<mechanism>., then the prefix listener.name.<listener>., and then the plain key. If mechanism is
+// empty, the first prefix is skipped.
 func (c *Config) ListenerValue(listener, mechanism, key string) (value string, ok bool) {
 	prefix := listenerPrefix + lower(listener) + "."
 	if mechanism != "" {
@@ -203,8 +203,8 @@ func durationOf(n int64, unit time.Duration) time.Duration {
 	return time.Duration(n) * unit
 }
 
-// firstOf returns the value of the first key that is set, of several keys for the same setting, in the unit of the first
-// one. An example is log.retention.ms, .minutes and .hours.
+// firstOf takes several keys for the same setting, such as log.retention.ms, .minutes and .hours. It returns the value of
+// the first key that is set, converted to the unit of synonyms[0].
 func (c *Config) firstOf(synonyms []synonym) (int64, bool) {
 	for _, s := range synonyms {
 		if _, ok := c.Value(s.name); ok {

@@ -15,7 +15,7 @@ type Entry = kmsg.DescribeConfigsResponseResourceConfig
 // converted to another unit.
 type Synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 
-// wanted reports whether a key was asked for. No names ask for all keys.
+// wanted reports whether a key was requested. An empty list of names requests all keys.
 func wanted(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
 
 // DescribeBroker returns the entries of this broker, by name: all keys that Kafka 3.9 shows, those keys of 4.x that are
@@ -67,7 +67,7 @@ func (k *Key) dynamicOnly() bool {
 	return false
 }
 
-// entry returns what the key's definition says of it, without a value.
+// entry returns an Entry with the facts from the key's definition, but without a value.
 func (k *Key) entry() Entry {
 	e := Entry{Name: k.Name, IsSensitive: k.Sensitive(), ConfigType: k.Type, Source: kmsg.ConfigSourceDefaultConfig}
 	if k.Doc != "" {
@@ -193,7 +193,7 @@ func (c *Config) synonyms(name string, spellings []string, sensitive bool) []Syn
 	return nil
 }
 
-// DescribeTopic returns the entries of a topic with these own settings.
+// DescribeTopic returns the entries of a topic. The map own holds the topic's overrides.
 func (c *Config) DescribeTopic(own map[string]string, names []string) []Entry {
 	entries := make([]Entry, 0, len(Keys(ScopeTopic)))
 	for _, k := range Keys(ScopeTopic) {
@@ -220,7 +220,7 @@ func (c *Config) DescribeTopic(own map[string]string, names []string) []Entry {
 	return entries
 }
 
-// DescribeGroup returns the entries of a group with these own settings (4.x).
+// DescribeGroup returns the entries of a group (4.x). The map own holds the group's overrides.
 func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {
 	entries := make([]Entry, 0, len(Keys(ScopeGroup)))
 	for _, k := range Keys(ScopeGroup) {

@@ -1,17 +1,15 @@
-// Package config is the table of a broker's configuration keys, and all that reads it.
+// Package config holds the table of a broker's configuration keys, and the code that uses this table.
 //
-// A [Key] is one row: name, type, default, valid range, whether it may change at run time,
-// what we do with it, one sentence of documentation. Keys and their facts are Apache
-// Kafka 3.9's, with the additions of 4.x; our own few are named barnabas.*. The table feeds
-// everything: [Load] checks a properties file with it, DescribeConfigs and AlterConfigs
-// answer from it, docs/config.md is printed from it.
+// A [Key] is one row: name, type, default, valid range, whether it may change at run time, how Barnabas treats it, and one
+// sentence of documentation. The keys and their properties are those of Apache Kafka 3.9, with the additions of 4.x; our own
+// few are named barnabas.*. Everything is driven by the table: [Load] checks a properties file against it, DescribeConfigs
+// and AlterConfigs answer from it, and docs/config.md is generated from it.
 //
-// A [Config] is every effective value with its source: per-broker dynamic, cluster-wide
-// dynamic, file or command line, default, in that order. It never changes; a dynamic
-// alteration makes a new one with [Config.WithDynamic]. [Config.Broker] is its typed view
-// and [Config.Topic] the settings of one topic's logs. Everything in here may be used by
-// any number of goroutines.
+// A [Config] holds every effective value with its source. In order of precedence, the sources are per-broker dynamic,
+// cluster-wide dynamic, file or command line, and default. A Config is immutable; a dynamic change creates a new one with
+// [Config.WithDynamic]. [Config.Broker] returns its typed view, and [Config.Topic] the settings of one topic's logs.
+// Everything in this package is safe for concurrent use.
 //
-// The package opens no port and starts nothing. It reads files only through [Options], and
-// leaves to its callers to print what it found odd ([Note]) or wrong ([Problem]).
+// The package opens no port and starts nothing. It reads files only through [Options]. Its callers are responsible for
+// printing warnings ([Note]) and errors ([Problem]).
 package config

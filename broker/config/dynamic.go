@@ -19,8 +19,8 @@ func storeKey(name string) bool {
 	return false
 }
 
-// checkDynamic returns why a key cannot have a value while a broker runs, or nil. The value is for one broker, or the
-// default of all.
+// checkDynamic returns an error if a key cannot be set to this value while a broker runs. perBroker says whether the value
+// is for one broker or is the cluster-wide default.
 func checkDynamic(name, value string, perBroker bool) error {
 	k, listener, rest := lookupPrefixed(name)
 	if k == nil {
@@ -46,7 +46,7 @@ func checkDynamic(name, value string, perBroker bool) error {
 	return nil
 }
 
-// threadKeys are the sizes of thread pools, which may change by half to double at a time.
+// threadKeys are the keys for thread pool sizes. One change may at most halve or double a size.
 var threadKeys = []string{"background.threads", "log.cleaner.threads", "num.io.threads", "num.network.threads",
 	"num.recovery.threads.per.data.dir", "num.replica.fetchers"}
 

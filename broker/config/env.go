@@ -68,8 +68,8 @@ func environmentKey(name string) string {
 	return strings.ReplaceAll(key, "..", "_")
 }
 
-// ParseJVMOptions returns the -Dname=value properties in a list of JVM options, such as
-// KAFKA_OPTS. Double or single quotes hold blanks together; other options are skipped.
+// ParseJVMOptions returns the -Dname=value properties in a list of JVM options, such as KAFKA_OPTS. Spaces inside double or
+// single quotes do not split an option. Other options are skipped.
 func ParseJVMOptions(opts string) map[string]string {
 	props := make(map[string]string)
 	var word strings.Builder

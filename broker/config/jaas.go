@@ -130,7 +130,8 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 	case p.token.kind != jaasWord && p.token.kind != jaasQuoted:
 		return JAASEntry{}, p.fail("expected a control flag behind the login module")
 	case e.Flag != "required" && e.Flag != "requisite" && e.Flag != "sufficient" && e.Flag != "optional":
-		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional behind the login module") // that word may be of a password
+		// Do not quote the word: it may be part of a password.
+		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional behind the login module")
 	}
 	p.next()
 	for !p.is(';') {
@@ -150,7 +151,8 @@ func (p *jaasParser) option() (JAASOption, error) {
 	}
 	o := JAASOption{Name: p.token.text}
 	if p.next(); !p.is('=') {
-		return JAASOption{}, p.fail("expected = behind the name of an option: put values with blanks in double quotes") // the word may be of a password
+		// Do not quote the word: it may be part of a password.
+		return JAASOption{}, p.fail("expected = behind the name of an option: put values with blanks in double quotes")
 	}
 	p.next()
 	if p.token.kind != jaasWord && p.token.kind != jaasQuoted {
@@ -201,7 +203,7 @@ const (
 	jaasWord
 	jaasQuoted
 	jaasPunctuation
-	jaasNumber // Java's tokenizer reads these as numbers, which no place allows
+	jaasNumber // Java's tokenizer reads these as numbers, which are valid nowhere
 )
 
 type jaasToken struct {
@@ -243,8 +245,8 @@ func (l *jaasLexer) next() jaasToken {
 	return t
 }
 
-// wordRune returns the length of the character at pos if a bare word may contain it, else 0. Like Java's StreamTokenizer
-// it takes all characters from U+00A0 on for letters.
+// wordRune returns the length of the character at pos if a bare word may contain it, and otherwise 0. Like Java's
+// StreamTokenizer, it treats U+00A0 and all higher characters as letters.
 func (l *jaasLexer) wordRune() int {
 	if l.pos >= len(l.text) {
 		return 0

@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// keysFile declares every key once. A key has two lines. The first one has what Apache's ConfigDef says of it, with the
-// names and in the order of testdata/apache-*/keys.json, so that both files can be compared. The second one has ours.
+// keysFile declares every key once, on two lines. The first line has the properties from Apache's ConfigDef, with the same
+// names and order as in testdata/apache-*/keys.json, so that the files can be compared. The second line has Barnabas's own
+// properties.
 //
 //go:embed keys.json
 var keysFile []byte
@@ -30,10 +31,10 @@ type declaration struct {
 	Internal   bool
 	Dynamic    string // of broker keys
 
-	Kafka   string   // the Kafka that has the key; empty: 3.9 and 4.x
-	Broker  []string // of topic keys: the broker keys that hold for topics that do not set it
+	Kafka   string   // the Kafka releases that have the key; empty: 3.9 and 4.x
+	Broker  []string // for a topic key: the broker keys that apply if a topic does not set it
 	Here    string   // the tier; empty: honoured
-	Refuse  string   // the values that stop the start: "set" any but those in Known, "true" only true
+	Refuse  string   // the values that prevent startup: "set" means any not in Known, "true" only true
 	Known   []string
 	Section string
 	Doc     string

@@ -216,7 +216,7 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 		r.pickInterBroker(list)
 	} else {
 		controllers := r
-		controllers.fail = func(string, string, ...any) {} // that no client can connect is right
+		controllers.fail = func(string, string, ...any) {} // ignore errors: a pure controller needs no listener for clients
 		controllers.advertise(list)
 	}
 	r.checkNames(list)
@@ -237,8 +237,8 @@ func (c *Config) controllerListener() (name string, protocol SecurityProtocol) {
 	return r.controllers[0], r.protocols[r.controllers[0]]
 }
 
-// listenersValue returns the value of listeners. If it is not set, the keys host.name and port count, which Kafka 3.0
-// removed.
+// listenersValue returns the value of the key listeners. If that is not set, it uses the keys host.name and port, which
+// Kafka 3.0 removed.
 func (c *Config) listenersValue() string {
 	if c.IsSet("listeners") {
 		return c.text("listeners")

@@ -14,7 +14,7 @@ import (
 // Options of Load. Every field may be left out.
 type Options struct {
 	File           string   // path of server.properties; empty: none
-	Overrides      []string // key=value, from --override; the last wins, and over the file
+	Overrides      []string // key=value, from --override; the last one wins, and all beat the file
 	Environ        []string // name=value of the process; nil: none
 	MapEnvironment bool     // take keys from KAFKA_* variables too, as container images do; they beat the file
 
@@ -119,8 +119,8 @@ func load(o Options) (*loader, error) {
 	return l, nil
 }
 
-// crossCheckRest applies the rules that span several keys, without the settings that are invalid by themselves. It does
-// not report problems that only follow from an invalid setting.
+// crossCheckRest applies the rules that span several keys, ignoring settings that are invalid on their own. It does not
+// report problems that are only a consequence of an invalid setting.
 func (l *loader) crossCheckRest() {
 	wrong := l.problems
 	for _, p := range wrong {
@@ -145,7 +145,7 @@ type loader struct {
 	notes    []Note
 }
 
-// Names of the places that settings come from beside files.
+// Names of the sources of settings other than files.
 const (
 	FromCommandLine = "command line"
 	FromEnvironment = "environment"
@@ -305,7 +305,7 @@ func (l *loader) tell(k *Key, s Setting) {
 	}
 }
 
-// minKeyLineLength is the length from which an unknown key without a dot is taken for a line of a private key in PEM.
+// minKeyLineLength is the minimum length at which an unknown key without a dot is assumed to be a line of a PEM private key.
 const minKeyLineLength = 32
 
 // unknown reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper

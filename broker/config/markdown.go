@@ -52,8 +52,7 @@ The column "here" says what Barnabas does with a key:
 
 var tierWords = [...]string{"yes", "not yet", "no effect", "refused", "removed"}
 
-// writeTables writes one table per section, in the order in which sections first are in
-// sectionOrder, then by name.
+// writeTables writes one table per section, in the order of sectionOrder. The keys in a table are sorted by name.
 func writeTables(b *strings.Builder, scope Scope) {
 	bySection := make(map[string][]*Key)
 	for _, k := range Keys(scope) {

@@ -33,8 +33,8 @@ func cutListenerPrefix(name string) (listener, rest string, ok bool) {
 	return "", "", false
 }
 
-// EditDistance counts insertions, deletions, changes and swaps of neighbours that turn a
-// into b, or returns limit if that takes limit or more.
+// EditDistance returns the number of insertions, deletions, substitutions and swaps of adjacent bytes that turn string a
+// into string b. The result is capped at limit.
 func EditDistance(a, b string, limit int) int {
 	if d := len(a) - len(b); d >= limit || -d >= limit {
 		return limit

@@ -96,7 +96,7 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 	if m.Secret != "" || c.broker.ZooKeeper.Connect != "" || i < 0 && !m.NoController {
 		return
 	}
-	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // of other nodes
+	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // the listener of the other nodes
 	local := !slices.ContainsFunc(m.Controllers, func(v Voter) bool { return !isLoopback(v.Host) })
 	if i >= 0 {
 		l = &c.broker.Listeners[i]

@@ -70,7 +70,7 @@ func (r *lineReader) next() (text []byte, at int, ok bool) {
 			var more []byte
 			more, continued = r.natural()
 			if len(more) > 0 && (more[0] == '#' || more[0] == '!') && len(text) == 0 {
-				// The text before the comment character is empty, so Java takes this line for a comment.
+				// The text before the comment character is empty, so Java treats this line as a comment.
 				more, continued = nil, false
 			}
 			text = append(text, more...)
@@ -83,8 +83,8 @@ func (r *lineReader) next() (text []byte, at int, ok bool) {
 	return nil, 0, false
 }
 
-// natural returns one line of the file, without leading blanks. If the line ends with a backslash, that is removed, and
-// continued is true: the next line belongs to this one.
+// natural returns one physical line of the file, without leading blanks. If the line ends with a backslash, the backslash is
+// removed and continued is true: the next line belongs to this one.
 func (r *lineReader) natural() (line []byte, continued bool) {
 	start := r.pos
 	for r.pos < len(r.data) && r.data[r.pos] != '\n' && r.data[r.pos] != '\r' {
@@ -162,7 +162,8 @@ func unescape(text []byte, decode func([]byte) ([]uint16, int)) (string, error) 
 		case 'u':
 			u, ok := hex4(text[i+1:])
 			if !ok {
-				return "", errors.New(`malformed \uxxxx escape: write a backslash as two`) // the text may be a password
+				// Do not quote the text: it may be a password.
+				return "", errors.New(`malformed \uxxxx escape: write a backslash as two`)
 			}
 			units = append(units, u)
 			i += 4

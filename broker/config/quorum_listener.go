@@ -25,8 +25,8 @@ func (c *Config) quorumListener(bound []endpoint) (name string, port int) {
 	return "", 0
 }
 
-// namesQuorumOnly reports whether only controller.quorum.voters or controller.quorum.bootstrap.servers tell that this
-// node is part of a cluster.
+// namesQuorumOnly reports whether controller.quorum.voters or controller.quorum.bootstrap.servers is the only setting that
+// makes this node part of a cluster.
 func (c *Config) namesQuorumOnly() bool {
 	return len(c.list("process.roles")) == 0 && c.text("zookeeper.connect") == "" && c.text("controller.listener.names") == "" &&
 		len(c.list("controller.quorum.voters"))+len(c.list("controller.quorum.bootstrap.servers")) > 0

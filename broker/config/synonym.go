@@ -13,7 +13,8 @@ type synonym struct {
 	factor int64
 }
 
-// convert returns the largest number instead of overflowing. Negative numbers, which mean unlimited, are not converted.
+// convert converts n to the unit of the first key, saturating on overflow. Negative numbers, which mean unlimited, are not
+// converted.
 func (s synonym) convert(n int64) int64 {
 	if s.factor == 0 || s.factor == 1 || n < 0 {
 		return n
@@ -24,7 +25,7 @@ func (s synonym) convert(n int64) int64 {
 	return n * s.factor
 }
 
-// unitOf returns the unit of a key that is a time, by the end of its name.
+// unitOf returns the time unit of a key, which it infers from the suffix of the name.
 func unitOf(name string) time.Duration {
 	switch name[strings.LastIndexByte(name, '.')+1:] {
 	case "hours":
@@ -49,7 +50,7 @@ func topicSynonyms(name string) []synonym {
 // groupSynonym returns the broker key from which a group key takes its value if the group does not set it.
 func groupSynonym(name string) string {
 	if name == "streams.assignor.name" {
-		return "group.streams.assignors" // its first
+		return "group.streams.assignors" // the first entry of that list
 	}
 	return "group." + name
 }

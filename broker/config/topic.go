@@ -41,9 +41,9 @@ func (c *Config) TopicDefault(name string) (value string, ok bool) {
 	return k.Default, !k.NoDefault
 }
 
-// Topic returns the settings of a topic's logs: the topic's own settings, else those of the broker. Own settings that
-// are invalid, because another program has stored them, are ignored. All topics without own settings share one result.
-// The caller calls Topic again when the settings of the topic or the broker change.
+// Topic returns the settings of a topic's logs: the topic's overrides, and otherwise the broker's values. Invalid overrides,
+// which another program may have stored, are ignored. All topics without overrides share one result. The caller must call
+// Topic again when the settings of the topic or the broker change.
 func (c *Config) Topic(overrides map[string]string) *log.Config {
 	if len(overrides) == 0 {
 		return c.topicDefault
@@ -94,7 +94,7 @@ func (c *Config) topic(overrides map[string]string) *log.Config {
 
 // The log does not need the following settings of a topic, so log.Config does not have them.
 
-// TopicMinInsyncReplicas is min.insync.replicas of a topic with these own settings.
+// TopicMinInsyncReplicas returns min.insync.replicas for a topic with the given overrides.
 func (c *Config) TopicMinInsyncReplicas(overrides map[string]string) int {
 	return int(topicView{c, overrides}.long("min.insync.replicas"))
 }

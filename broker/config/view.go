@@ -83,7 +83,7 @@ func (c *Config) controllers() []Voter {
 	return controllers
 }
 
-// GroupSettings returns the effective settings of a group that has these own settings.
+// GroupSettings returns the effective settings of a group. The map own holds the group's overrides.
 func (c *Config) GroupSettings(own map[string]string) GroupSettings {
 	if len(own) == 0 {
 		return c.groupDefault

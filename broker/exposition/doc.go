@@ -1,6 +1,5 @@
 // Package exposition writes metrics in Prometheus' text format.
 //
-// A [Writer] collects one answer: a family is named once, then its samples follow. It
-// knows nothing of what is measured and keeps nothing between answers. A Writer belongs
-// to one goroutine.
+// A [Writer] builds one response: the caller begins a metric family, and then writes its samples. The Writer knows nothing
+// about what is measured and keeps no state between responses. It is not safe for concurrent use.
 package exposition

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// Runtime writes what the Go runtime and the kernel say of the process. It stops nothing:
-// the figures come from counters that the runtime keeps anyway.
+// Runtime writes the process metrics from the Go runtime and the kernel. It does not stop the world: the figures come from
+// counters that the runtime keeps anyway.
 func (w *Writer) Runtime(started time.Time) {
 	value := func(name string) float64 {
 		sample := []metrics.Sample{{Name: name}}

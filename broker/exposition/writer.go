@@ -50,14 +50,14 @@ func (w *Writer) family(name, kind, help string, value ...int64) {
 	}
 }
 
-// Int writes a sample; labels are names and values by turns.
+// Int writes a sample. labels alternates between names and values.
 func (w *Writer) Int(value int64, labels ...string) {
 	w.sample("", labels, "")
 	w.b = strconv.AppendInt(w.b, value, 10)
 	w.b = append(w.b, '\n')
 }
 
-// Float writes a sample; labels are names and values by turns.
+// Float writes a sample. labels alternates between names and values.
 func (w *Writer) Float(value float64, labels ...string) {
 	w.sample("", labels, "")
 	w.b = appendFloat(w.b, value)
@@ -73,8 +73,8 @@ func (w *Writer) Bool(value bool, labels ...string) {
 	w.Int(n, labels...)
 }
 
-// Buckets writes one histogram: counts holds one more than bounds, for what is above the
-// last bound; sum is the sum of all that was observed.
+// Buckets writes one histogram. counts has one element more than bounds, for the values above the last bound. sum is the sum
+// of all observed values.
 func (w *Writer) Buckets(bounds []float64, counts []int64, sum float64, labels ...string) {
 	total := int64(0)
 	for i, n := range counts {
@@ -90,7 +90,7 @@ func (w *Writer) Buckets(bounds []float64, counts []int64, sum float64, labels .
 	w.Total(total, sum, labels...)
 }
 
-// Total writes one summary without quantiles: how much was observed, and the sum of it.
+// Total writes one summary without quantiles: the number of observations and their sum.
 func (w *Writer) Total(count int64, sum float64, labels ...string) {
 	w.sample("_sum", labels, "")
 	w.b = appendFloat(w.b, sum)

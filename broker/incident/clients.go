@@ -31,11 +31,11 @@ func (w *Watch) checkFlood() []finding {
 	return []finding{f}
 }
 
-// stuckAfter is the time between two looks at committed offsets, and so the least time for which a consumer is stuck
+// stuckAfter is the time between two checks of the committed offsets, and so the minimum time that a consumer must be stuck
 // before that is logged.
 const stuckAfter = 5 * time.Minute
 
-// Position is where a group is in a partition of a topic to which it is subscribed.
+// Position is a group's committed offset in a partition of a topic to which it is subscribed.
 type Position struct {
 	Group, Topic string
 	Partition    int32
@@ -43,16 +43,17 @@ type Position struct {
 	End          int64 // the high watermark, -1 if it is not known
 }
 
-// readerState has the positions at the last look.
+// readerState holds the positions as of the last check.
 type readerState struct {
 	looked time.Time
 	seed   maphash.Seed
-	// behind has a hash of each position that had records left to read. It takes far less memory than the names.
+	// behind holds a hash of each position that had records left to read. Hashes take far less memory than the names.
 	behind map[uint64]struct{}
 	found  []finding
 }
 
-// checkReaders finds partitions in which a group had records to read at the last look, and has committed none of them since.
+// checkReaders finds partitions in which a group had records to read at the last check, and has not committed any of them
+// since.
 func (w *Watch) checkReaders(now time.Time) []finding {
 	r := &w.readers
 	if r.behind == nil {

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// restartPatience is how long a broker that was shut down may be away. A restart takes less.
+	// restartPatience is how long a broker that was shut down may be absent before that is logged. A restart takes less.
 	restartPatience = 5 * time.Minute
-	// electionPatience is how long there may be no controller. An election takes less.
+	// electionPatience is how long there may be no controller before that is logged. An election takes less.
 	electionPatience = 5 * time.Second
 	// The clocks of two nodes may differ by mostSkew. They are compared every clockInterval.
 	mostSkew      = 30 * time.Second
 	clockInterval = time.Minute
 )
 
-// clusterState has what was found in the last image, which is not read again until the metadata changes.
+// clusterState caches the findings for the last image, so that it is not scanned again until the metadata changes.
 type clusterState struct {
 	image      *metadata.Image
 	found      []finding
@@ -45,9 +45,9 @@ func (w *Watch) checkCluster() []finding {
 
 // findInImage finds brokers that have replicas and do not serve, and partitions without a leader.
 func findInImage(image *metadata.Image) (found []finding) {
-	missing := map[int32]int{} // replicas, by the broker that is away
+	missing := map[int32]int{} // the number of replicas on each broker that is down
 	leaderless := 0
-	var topic string // with partition and waitsFor: the first partition without a leader
+	var topic string // topic, partition and waitsFor describe the first partition without a leader
 	var partition int
 	var waitsFor []int32
 	for t := range image.Topics() {
@@ -98,8 +98,8 @@ type clockState struct {
 	found    []finding
 }
 
-// checkClock compares this machine's clock with that of the controller, which reports its own time as the moment at
-// which it last had the whole metadata log.
+// checkClock compares this machine's clock with the controller's. The controller's LastCaughtUp timestamp is its current
+// time, because the leader is always caught up with the metadata log.
 func (w *Watch) checkClock(now func() time.Time) []finding {
 	store, ok := w.Store.(metadata.QuorumStore)
 	before := now()
@@ -113,7 +113,7 @@ func (w *Watch) checkClock(now func() time.Time) []finding {
 	if i < 0 || q.Voters[i].LastCaughtUp < 0 {
 		return w.clock.found // the controller did not answer
 	}
-	// The controller has read its clock between before and after.
+	// The controller read its clock at some time in the interval [before, after].
 	theirs := time.UnixMilli(q.Voters[i].LastCaughtUp)
 	skew, direction := before.Sub(theirs), "ahead of"
 	if skew < 0 {

@@ -1,4 +1,5 @@
-// Package incident writes to the log what is wrong with a broker or its cluster, what that costs, and which command comes next.
+// Package incident logs what is wrong with a broker or its cluster, what the consequences are, and which command to run
+// next.
 //
 // Other packages log an event once, when it happens. An operator who comes an hour later reads only the end of the log.
 // So a [Watch] looks at the state of the broker every few seconds, logs each incident when it begins, repeats the line

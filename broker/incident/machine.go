@@ -21,7 +21,7 @@ func (w *Watch) checkDirs() (found []finding) {
 	return found
 }
 
-// expiryNotice is how long before its end a certificate is logged.
+// expiryNotice is how long before a certificate expires the warnings begin.
 const expiryNotice = 14 * 24 * time.Hour
 
 // Certificate is a certificate that a listener shows to its clients, or one of its chain.

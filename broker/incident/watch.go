@@ -40,15 +40,16 @@ type finding struct {
 	key   string // the same for all findings of one incident
 	cause string
 	do    string // the next step, with a command
-	over  string // the line for its end
-	// patience is how long it has to last before it is logged, and linger how long it has to be absent before it is over.
+	over  string // the line that is logged when the incident ends
+	// patience is how long the problem must last before it is logged. linger is how long it must be absent before it counts
+	// as over.
 	patience, linger time.Duration
 	// daily is true if there is no harm yet, so that one line a day is enough.
 	daily bool
 }
 
-// commandFor returns a command line about a topic. Clients choose names, and one that begins with a hyphen must not become
-// an option.
+// commandFor returns a command line that takes a topic. Clients choose topic names, so a name that begins with a hyphen must
+// not be parsed as an option.
 func commandFor(command, topic string, options ...string) string {
 	arguments := slices.Concat([]string{topic}, options)
 	if strings.HasPrefix(topic, "-") {
@@ -61,7 +62,7 @@ func commandFor(command, topic string, options ...string) string {
 type ongoing struct {
 	finding
 	since, seen time.Time
-	logged      time.Time // zero while it is within its patience
+	logged      time.Time // zero until it has lasted long enough to be logged
 	line        int64     // Watch.otherLines when it was logged
 }
 
@@ -108,7 +109,7 @@ func (w *Watch) Check(now func() time.Time) {
 		}
 		o.finding, o.seen = f, at
 	}
-	// Ends come first, so that the last lines are about what is still wrong.
+	// Log the ended incidents first, so that the last lines are about what is still wrong.
 	keys := slices.Sorted(maps.Keys(w.ongoing))
 	for _, key := range keys {
 		if o := w.ongoing[key]; !o.seen.Equal(at) && at.Sub(o.seen) >= o.linger {

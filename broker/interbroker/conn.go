@@ -185,7 +185,7 @@ func readFrame(r io.Reader, maxBytes int, reuse *reusedBuffer) ([]byte, error) {
 // reusedBuffer keeps the memory of the last large frame for the next one. A nil reusedBuffer keeps none.
 type reusedBuffer struct {
 	b      []byte
-	unused int // frames since it was needed
+	unused int // frames read since the buffer was last needed
 }
 
 const (

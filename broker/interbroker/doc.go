@@ -1,9 +1,9 @@
-// Package interbroker is how the nodes of a cluster talk to each other.
+// Package interbroker provides the connections between the nodes of a cluster.
 //
-// A [Dialer] opens connections to the other nodes' listeners and logs in as their security
-// protocol asks: TLS with this node's own stores, SASL with the credentials that the listener's JAAS
-// configuration has for the broker itself. A [Conn] carries Kafka requests on one. A [Network] is the
-// controller listener: it lets other nodes open streams, which carry Raft and forwarded commands.
+// A [Dialer] opens connections to the other nodes' listeners and authenticates as their security protocol requires: TLS with
+// this node's own stores, and SASL with the broker's own credentials from the listener's JAAS configuration. A [Conn] sends
+// Kafka requests over such a connection. A [Network] is the controller listener: it lets other nodes open streams, which
+// carry Raft traffic and forwarded commands.
 //
 // With a cluster secret ([NewSecret]) both ends prove that they know it and everything is
 // encrypted, whatever the listener's own protocol is.

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ControllerKind tells whose controller listener it is.
+// ControllerKind says which program serves a controller listener.
 type ControllerKind int8
 
 // The kinds of controllers.
@@ -18,8 +18,9 @@ const (
 	ApacheController
 )
 
-// FindOut asks what listens on a controller listener. Both kinds answer ApiVersions, and only a controller of Apache Kafka
-// registers brokers by Kafka's request for it. Earlier versions of this program hang up, but open a stream.
+// FindOut determines which kind of controller listens at address. Both kinds answer ApiVersions, and only an Apache Kafka
+// controller lists BrokerRegistration. Earlier versions of Barnabas close the connection on ApiVersions, but accept a
+// stream, so that is tried next.
 func (d *Dialer) FindOut(ctx context.Context, address string) (ControllerKind, error) {
 	conn, err := d.Connect(ctx, address)
 	if err == nil {
@@ -39,7 +40,7 @@ func (d *Dialer) FindOut(ctx context.Context, address string) (ControllerKind, e
 		return BarnabasController, stream.Close()
 	}
 	if errors.Is(streamErr, protocol.ErrClusterAuthorizationFailed) {
-		return BarnabasController, nil // the store says what this node lacks
+		return BarnabasController, nil // the metadata store reports the missing permission later
 	}
 	return UnknownController, err
 }

@@ -61,7 +61,7 @@ func optionOf(entries []config.JAASEntry) func(name string) string {
 	}
 }
 
-// Kerberos makes the client's side of GSSAPI for a service, with the key table and principal of a Krb5LoginModule.
+// Kerberos creates the client side of GSSAPI for a service, with the keytab and principal of a Krb5LoginModule.
 func Kerberos(c *config.Config, service string, entries []config.JAASEntry) (sasl.Mechanism, error) {
 	option := optionOf(entries)
 	o := kerberos.ClientOptions{

@@ -46,7 +46,7 @@ type NetworkOptions struct {
 	// Authorize returns why a principal may not act for the cluster (ClusterAction), nil if it may. It is not called for
 	// nodes that know the secret. If it is nil, every principal may.
 	Authorize func(p auth.Principal, address netip.Addr) error
-	Logger    *slog.Logger // discards
+	Logger    *slog.Logger // default: discard
 }
 
 // Network is this node's controller listener, and opens streams to the controller listeners of other nodes.
@@ -58,8 +58,8 @@ type Network struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	pending  unauthenticated
-	computes *auth.Turns   // for TLS handshakes, with a quarter of the processors
-	warned   audit.Repeats // of warnings about one peer
+	computes *auth.Turns   // limits concurrent TLS handshake computation to a quarter of the processors
+	warned   audit.Repeats // limits repeated warnings about the same peer
 
 	mu       sync.Mutex
 	accepted map[*stream]struct{} // streams that Authorize has allowed, to check again in Recheck
@@ -118,8 +118,8 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return renewable{c.conn, c.renewAt}, nil
 }
 
-// warn logs a warning about a peer at most once a minute, because a node tries again several times a second. client is
-// the network of a peer that has connected to this node, else empty.
+// warn logs a warning about a peer at most once a minute, because a node retries several times a second. For an incoming
+// connection, the parameter client is the peer's network; otherwise it is empty.
 func (n *Network) warn(client, peer, message string, args ...any) {
 	if repeated, ok := n.warned.Say(client, "", peer, time.Now()); ok {
 		n.opts.Logger.Warn(message, append(args, "repeated", repeated)...)
@@ -196,7 +196,8 @@ func (n *Network) admit(conn net.Conn) {
 func (n *Network) reportRefusal(conn net.Conn, who string, err error) {
 	const message = "a connection to the controller listener is refused"
 	peer := conn.RemoteAddr().String()
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) { // it went away by itself, or was silent
+	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
+		// The peer disconnected, or timed out without sending anything.
 		n.opts.Logger.Debug(message, "peer", peer, "principal", who, "err", err)
 		return
 	}
@@ -267,8 +268,8 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	}
 }
 
-// answerVersions answers ApiVersions. It tells a node that looks for its controllers that this is one of ours, see
-// [Dialer.FindOut]. The connection is of no other use and ends.
+// answerVersions answers ApiVersions, so that a node that is probing its controllers recognizes this one as Barnabas; see
+// [Dialer.FindOut]. The connection has no further use, so it returns io.EOF to have it closed.
 func answerVersions(conn net.Conn, h *protocol.RequestHeader) error {
 	response := protocol.APIVersionsResponse{APIs: []protocol.APIVersionRange{{Key: openStreamKey}}, FinalizedFeaturesEpoch: -1}
 	version := h.Version

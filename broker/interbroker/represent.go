@@ -19,14 +19,15 @@ type Represented struct {
 	Principal   auth.Principal
 	Address     netip.Addr // the client's own, which ACLs may name
 	ClientID    string
-	MaxResponse int // bytes of the largest response that is read; 0: no limit but the general one
+	MaxResponse int // the largest response to read, in bytes; 0: maxResponseBytes
 }
 
 // errBadEnvelope refuses an envelope that names no client.
 var errBadEnvelope = protocol.Errorf(protocol.ErrInvalidRequest, "the envelope names no client")
 
-// envelope returns the request that makes all later requests of a connection those of the client. Its fields have the
-// form that Apache Kafka's brokers use to forward a client's request to the controller (KIP-590), but it has no request.
+// envelope returns the request that makes the other broker treat all later requests on the connection as the client's. It
+// has the format that Apache Kafka's brokers use to forward a client's request to the controller (KIP-590), but contains no
+// embedded request.
 func (r *Represented) envelope() *kmsg.EnvelopeRequest {
 	e := kmsg.NewPtrEnvelopeRequest()
 	e.RequestPrincipal = []byte{0, 0} // version 0 of DefaultPrincipalData
@@ -51,7 +52,7 @@ func ReadEnvelope(e *kmsg.EnvelopeRequest) (auth.Principal, netip.Addr, error) {
 	return who, address.Unmap(), nil
 }
 
-// ConnectFor connects to another broker, for requests of a client.
+// ConnectFor connects to another broker in order to send requests on behalf of a client.
 func (d *Dialer) ConnectFor(ctx context.Context, address string, who Represented) (*Conn, error) {
 	c, err := d.envelope(ctx, address, who)
 	if err != nil {
@@ -60,7 +61,8 @@ func (d *Dialer) ConnectFor(ctx context.Context, address string, who Represented
 	return c.represent(ctx, who)
 }
 
-// envelope connects to another broker, and makes all later requests of the connection those of who.
+// envelope connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
+// the represented client.
 func (d *Dialer) envelope(ctx context.Context, address string, who Represented) (*Conn, error) {
 	c, err := d.dial(ctx, address)
 	if err != nil {
@@ -74,11 +76,11 @@ func (d *Dialer) envelope(ctx context.Context, address string, who Represented) 
 		c.Close()
 		return nil, fmt.Errorf("%s takes no requests from this broker for its clients: %w", address, code)
 	}
-	c.renewAt = time.Time{} // another login would make the requests those of this broker
+	c.renewAt = time.Time{} // reauthenticating would attribute the requests to this broker again
 	return c, nil
 }
 
-// DialFor connects to another broker, and returns the connection for a Kafka client that sends requests of who.
+// DialFor is like ConnectFor, but returns the raw connection, for use by a Kafka client.
 func (d *Dialer) DialFor(ctx context.Context, address string, who Represented) (net.Conn, error) {
 	c, err := d.envelope(ctx, address, who)
 	if err != nil {
@@ -97,6 +99,6 @@ func (c *Conn) represent(ctx context.Context, who Represented) (*Conn, error) {
 	if err := c.askVersions(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	c.versions[protocol.KeyEnvelope] = 0 // for questions of the console; ApiVersions does not list it
+	c.versions[protocol.KeyEnvelope] = 0 // the console sends Envelope requests, which ApiVersions does not list
 	return c, nil
 }

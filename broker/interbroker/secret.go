@@ -19,11 +19,11 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/config"
 )
 
-// minSecretLength is the length of the shortest secret that is accepted. Any client that connects sees a public key made
-// from the secret, and could find a short secret by trying.
+// minSecretLength is the length of the shortest secret that is accepted. Any client that connects sees a public key derived
+// from the secret, and could find a short secret by brute force.
 const minSecretLength = 32
 
-// Secret is the key that only the nodes of one cluster know. While the key is changed there are two.
+// Secret is the key that only the nodes of one cluster know. During a key rotation it holds two keys.
 //
 // Both ends of a connection have to use the same key, and nodes that have not been restarted yet know only the old one.
 // So the connecting node names its keys in the handshake, and the other end chooses one that it has too.
@@ -86,7 +86,7 @@ func (s *Secret) Config() *tls.Config {
 	for _, k := range s.keys {
 		names = append(names, k.name)
 	}
-	shown := s.keys[0] // by the listening end
+	shown := s.keys[0] // the key that the listening end has presented; set by the function known
 	known := func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 1 {
 			for _, k := range s.keys {
@@ -100,7 +100,7 @@ func (s *Secret) Config() *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: known, NextProtos: names,
-		// The connecting end has checked the other one when it is asked for its own certificate.
+		// The connecting end has already verified the listening end at this point, and presents the same key.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown.certificate, nil },
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.common(hello.SupportedProtos).certificate},
@@ -109,8 +109,8 @@ func (s *Secret) Config() *tls.Config {
 	}
 }
 
-// common returns the key to show to a node that has the named keys. A node that names none is older than this protocol, so
-// it gets the oldest key.
+// common returns the key to present to a node that has offered the given key names. A node that offers none predates this
+// negotiation, so it gets the oldest key.
 func (s *Secret) common(names []string) key {
 	for _, k := range s.keys {
 		if slices.Contains(names, k.name) {
@@ -122,9 +122,8 @@ func (s *Secret) common(names []string) key {
 
 var errOtherSecret = errors.New("the other node has another barnabas.cluster.secret")
 
-// Explain adds to the error of an incoming connection that the two nodes have different settings of
-// barnabas.cluster.secret, if the error looks like that. The errors of TLS and of framing do not say so. A nil Secret is
-// that of a node without one.
+// Explain annotates the error of an incoming connection if it suggests that the two nodes have different settings of
+// barnabas.cluster.secret. The TLS and framing errors do not say so themselves. s is nil on a node without a secret.
 func (s *Secret) Explain(err error) error {
 	var record tls.RecordHeaderError
 	var frame frameSizeError

@@ -27,8 +27,8 @@ type stream struct {
 
 var errByToken = errors.New("a delegation token does not make a node of the cluster")
 
-// keep registers a stream, or returns why it may not act for the cluster. Invariant: a stream is in accepted before its
-// right is checked, so a Recheck at the same time cannot miss it.
+// keep registers a stream, or returns why it may not act for the cluster. Invariant: a stream is added to n.accepted before
+// its permission is checked, so a concurrent Recheck cannot miss it.
 func (n *Network) keep(s *stream) error {
 	if s.byToken {
 		return errByToken
@@ -50,8 +50,8 @@ func (n *Network) authorize(s *stream) error {
 	return n.opts.Authorize(s.principal, s.address)
 }
 
-// Allowed returns why the principal of the stream may no longer act for the cluster, nil if it may. It can be asked after the stream
-// was closed too.
+// Allowed returns an error if the stream's principal may no longer act for the cluster. It may also be called after the
+// stream has been closed.
 func (s *stream) Allowed() error { return s.network.authorize(s) }
 
 // Recheck closes the streams that Authorize no longer allows. It does not wait for the nodes at their other ends.

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// maxUnauthenticated is how many connections to a controller listener may be in their login at a time.
+// maxUnauthenticated is how many connections to a controller listener may be authenticating at the same time.
 const maxUnauthenticated = 128
 
 // unauthenticated holds the connections that have not become a stream yet.
@@ -56,8 +56,8 @@ func (u *unauthenticated) leave(conn net.Conn) {
 	u.conns = slices.DeleteFunc(u.conns, func(c pendingConn) bool { return c.conn == conn })
 }
 
-// handshake does the TLS handshake. A client can make this node compute a signature at no cost of its own, so only a few
-// handshakes compute at the same time.
+// handshake performs the TLS handshake. A client can make this node compute a signature at no cost to itself, so a handshake
+// must hold one of a few slots (n.computes) while it computes.
 func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Config) (*tls.Conn, error) {
 	under := &handshakeConn{Conn: conn, turns: n.computes, from: auth.Origin{Address: peerAddress(conn)}}
 	t := tls.Server(under, config)
@@ -68,13 +68,13 @@ func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Conf
 	return t, err
 }
 
-// handshakeConn is the socket under a TLS connection. During the handshake it gives its turn back while it waits for
-// bytes.
+// handshakeConn is the socket under a TLS connection. During the handshake it releases its compute slot while it waits for
+// bytes, so that a slow peer does not hold up other handshakes.
 type handshakeConn struct {
 	net.Conn
 	turns *auth.Turns
 	from  auth.Origin
-	over  bool // the handshake is
+	over  bool // the handshake has finished
 }
 
 // Read implements net.Conn.

@@ -68,7 +68,7 @@ type Registry struct {
 	lines   atomic.Int64
 }
 
-// entry is one logger. effective is the level that applies. own and set are guarded by Registry.mu.
+// entry is one logger. The field effective is the level that applies. The fields own and set are guarded by Registry.mu.
 type entry struct {
 	effective slog.LevelVar
 	own       slog.Level

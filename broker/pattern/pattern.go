@@ -35,10 +35,10 @@ func Compile(expression string) (*Pattern, error) {
 	return &Pattern{prog}, err
 }
 
-// Matcher matches strings with one pattern after another string. It is for one goroutine.
+// Matcher matches one pattern against many strings, one after another. It is not safe for concurrent use.
 //
-// It goes through a string once, with all states of the expression in which it can be at that place. Package regexp does the same and does
-// not say what it costs; an expression that is short to write can take a million steps for each string.
+// It simulates the expression's NFA: it scans a string once and tracks all states that are possible at each position.
+// Package regexp does the same but does not report the cost, and a short expression can take a million steps per string.
 type Matcher struct {
 	prog      *syntax.Prog
 	now, next states
@@ -51,8 +51,8 @@ func (p *Pattern) NewMatcher() *Matcher {
 	return &Matcher{prog: p.prog, now: newStates(n), next: newStates(n)}
 }
 
-// Match says whether a whole string matches. It takes what that costs from steps. If they do not suffice it gives up, and steps is
-// negative then.
+// Match reports whether the whole string matches. It subtracts the cost from *steps. If that budget runs out, Match returns
+// false and leaves *steps negative.
 func (m *Matcher) Match(s string, steps *int) bool {
 	after, size := runeAt(s, 0)
 	m.now.clear()
@@ -74,7 +74,7 @@ func (m *Matcher) Match(s string, steps *int) bool {
 	return *steps >= 0 && m.now.matched
 }
 
-// runeAt returns the character at a place and its size, -1 at the end.
+// runeAt returns the rune at a byte position and its size. At the end of the string the rune is -1.
 func runeAt(s string, at int) (r rune, size int) {
 	if at >= len(s) {
 		return -1, 0
@@ -94,7 +94,7 @@ func consumes(i *syntax.Inst, r rune) bool {
 	return false
 }
 
-// enter adds a state and all that can be reached from there without a character.
+// enter adds a state to the set, together with all states that can be reached from it without consuming a character.
 func (m *Matcher) enter(to *states, pc uint32, context syntax.EmptyOp, steps *int) {
 	m.stack = append(m.stack[:0], pc)
 	for len(m.stack) > 0 && *steps >= 0 {
@@ -119,7 +119,8 @@ func (m *Matcher) enter(to *states, pc uint32, context syntax.EmptyOp, steps *in
 	}
 }
 
-// states is a set of instructions that is cleared at no cost: place says where in list an instruction would be.
+// states is a sparse set of instructions, which can be cleared in constant time. If instruction pc is in the set, place[pc]
+// is its index in list.
 type states struct {
 	list    []uint32
 	place   []uint32

@@ -1,16 +1,17 @@
-// Package places shares out the entries of a bounded table among the clients that make them.
+// Package places divides the capacity of a bounded table among the clients that create its entries.
 package places
 
-// Places counts the entries of a table that clients can fill, and says who may add one. A client that is
-// alone may have Most entries. There are as many again for the others, of which each gets an eighth of what
-// is left: a table that one client has filled still has room for hundreds.
+// Places counts the entries of a table that clients can fill, and decides whether a client may add more. The first Most
+// entries are available to any client, even to a single one. Beyond that there is a reserve of another Most entries, which a
+// client may use only while it holds at most an eighth of the remaining reserve. So a table that one client has filled still
+// has room for hundreds of other clients.
 //
-// It holds no entries itself, and the lock that guards the table guards it too.
+// Places holds no entries itself. It must be guarded by the lock that guards the table.
 type Places[Client comparable] struct {
 	Most int
 
 	taken int
-	of    map[Client]int // never zero
+	of    map[Client]int // entries per client; clients with none are removed
 }
 
 // HasRoom says whether the client may add n entries.

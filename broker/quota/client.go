@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Client gives one connection access to its sensors. It finds them once and keeps them until the limits, the user or the
-// client id change. The zero value is ready for use.
+// Client gives one connection access to its sensors, which measure its use of each quota. It looks them up once, and caches
+// them until the limits, the user or the client id change. The zero value is ready for use.
 type Client struct {
 	Address netip.Addr // of the peer. Constant
 
@@ -71,8 +71,9 @@ func (c *Client) locked(m *Manager, kind Kind, user, clientID string, now time.T
 	}
 }
 
-// Record counts amount against the client's quota of a kind, and returns how long the client must be throttled: for
-// Request at most one window. For ControllerMutation the client may go into debt; [Client.Admit] does not allow that.
+// Record counts amount against the client's quota of the given kind, and returns how long the client must be throttled. For
+// the kind Request that is at most one window. For ControllerMutation the client may go further into debt, which
+// [Client.Admit] does not allow.
 func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.locked(m, kind, user, clientID, now)
 	if s == nil {
@@ -138,6 +139,6 @@ func (c *Client) Most(m *Manager, user, clientID string, now time.Time) (int64, 
 	if s == nil {
 		return 0, false
 	}
-	// A quota may be the largest number that there is.
+	// Clamp before converting, because a quota can be as large as the maximum float.
 	return int64(min(bound*float64(m.opts.Windows-1)*m.opts.WindowSize.Seconds(), math.MaxInt32)), true
 }

@@ -12,7 +12,7 @@ type Copying struct {
 	began  time.Time
 }
 
-// NewCopying returns a measure over count samples of a size.
+// NewCopying returns a Copying that measures over count samples of the given duration.
 func NewCopying(count int, size time.Duration) *Copying {
 	return &Copying{window: newWindow(count, size.Milliseconds())}
 }
@@ -24,7 +24,7 @@ func (c *Copying) Record(bytes int64, now time.Time) {
 	c.window.record(c.ms(now), float64(bytes))
 }
 
-// Wait returns how long to copy nothing, so that the rate comes down to bytesPerSecond; 0 if it is not above that.
+// Wait returns how long copying must pause for the rate to drop to bytesPerSecond, or 0 if the rate is not above that.
 func (c *Copying) Wait(bytesPerSecond int64, now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

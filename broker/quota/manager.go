@@ -22,9 +22,9 @@ type Options struct {
 	WindowSize           time.Duration // quota.window.size.seconds; 1 s
 	ControllerWindows    int           // controller.quota.window.num; 11
 	ControllerWindowSize time.Duration // controller.quota.window.size.seconds; 1 s
-	// MaxSensors limits how many client ids of one client are measured separately, where a client is a user at an
-	// address: 10,000, and twice as many for all clients together. Clients choose their ids freely, so the ids beyond
-	// the limit share one sensor for each client.
+	// MaxSensors limits how many client ids of one client are measured separately, where a client is a user at an address.
+	// The default is 10,000, and all clients together may have twice as many. Clients choose their ids freely, so a client's
+	// ids beyond the limit share one sensor.
 	MaxSensors int
 	// IdleAfter is how long the sensor of an idle client is kept; an hour.
 	IdleAfter time.Duration
@@ -38,17 +38,17 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  places.Places[owner] // shares out sensors, except those for which standsForOthers is true
-	lookMs  int64                // when idle sensors may be searched for again
+	places  places.Places[owner] // limits the sensors per client, except overflow sensors (see standsForOthers)
+	lookMs  int64                // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
 	kind   Kind
 	entity metadata.QuotaEntity
-	others owner // the client whose surplus ids share the sensor; else zero
+	others owner // for an overflow sensor, the client whose surplus ids share it; else zero
 }
 
-// owner is the client in whose share of the table a sensor counts.
+// owner is the client that a sensor is charged to in Manager.places.
 type owner struct {
 	user    string
 	address netip.Addr // see auth.NetworkOf
@@ -92,7 +92,7 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 // maxClientIDBytes is the length above which a sensor has only the beginning and a digest of its client id.
 const maxClientIDBytes = 256
 
-// sensorOf returns the sensor for the key, and creates it if there is none. by is the client that needs it.
+// sensorOf returns the sensor for the key, and creates it if there is none. The parameter by is the client that needs it.
 func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	by.address = auth.NetworkOf(by.address)
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
@@ -121,7 +121,8 @@ func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	return s
 }
 
-// standsForOthers reports whether clients share the sensor because there was no room for one of their own.
+// standsForOthers reports whether this is an overflow sensor, which is shared because the table had no room for separate
+// ones.
 func (k *sensorKey) standsForOthers() bool {
 	return k.others != owner{} || k.entity == metadata.QuotaEntity{}
 }

@@ -61,7 +61,7 @@ func (w *window) rate(nowMs int64) (perSecond float64, overMs int64) {
 	return total / (float64(overMs) / 1000), overMs
 }
 
-// throttle returns how many milliseconds to use nothing, so that the rate comes down to the bound.
+// throttle returns how many milliseconds the client must pause for the rate to drop to the bound.
 func (w *window) throttle(nowMs int64, bound float64) int64 {
 	rate, over := w.rate(nowMs)
 	if rate <= bound || bound <= 0 {

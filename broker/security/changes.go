@@ -20,8 +20,8 @@ func (l *Listener) configureTLS(next *config.Config) {
 	}
 }
 
-// configureSASL puts changed settings of the listener's mechanisms in force. The set of mechanisms itself does not
-// change while the listener is open, see enabledOn.
+// configureSASL applies changed settings of the listener's mechanisms. The set of mechanisms itself does not change while
+// the listener is open, see enabledOn.
 func (l *Listener) configureSASL(next *config.Config) {
 	if l.gate == nil {
 		return
@@ -48,14 +48,14 @@ func (l *Listener) configureSASL(next *config.Config) {
 			logger.Error(invalid, "mechanism", m.name, "err", err)
 			continue
 		}
-		// A failing check is no reason to keep the old settings: the issuer or KDC may answer again when the first
-		// client comes.
+		// made.check is not run here. Its failure would be no reason to keep the old settings, because the issuer or KDC may
+		// be reachable again by the time the first client connects.
 		m.use(made)
 		logger.Info("changed SASL settings are in force for new authentications", "mechanism", m.name)
 	}
 }
 
-// check returns what is wrong with the settings that next changes.
+// check validates the settings that differ between the configurations current and next.
 func (l *Listener) check(current, next *config.Config) error {
 	name := l.config.Name
 	if l.files != nil && tlsSettingsOf(next, name) != tlsSettingsOf(current, name) {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/config"
 )
 
-// ListenerCheck is the result of reading a listener's security settings as a start does.
+// ListenerCheck is the result of reading a listener's security settings in the same way as at startup.
 type ListenerCheck struct {
 	TLS    *tlsconf.Server // nil without TLS
 	TLSErr error
@@ -19,18 +19,18 @@ type ListenerCheck struct {
 	AnonymousErr error
 
 	Mechanisms []MechanismCheck // of SASL, as sasl.enabled.mechanisms has them
-	SASLErr    error            // of what concerns all mechanisms
+	SASLErr    error            // an error that affects all mechanisms
 }
 
 // MechanismCheck is one SASL mechanism of a listener.
 type MechanismCheck struct {
 	Name    string
 	Err     error
-	Skipped bool // valid, except for what only other machines can tell
+	Skipped bool // valid as far as can be checked without contacting other machines
 }
 
-// CheckListener reads the stores, key tables and users that a listener's settings name.
-// Unless offline, it logs in to the KDC and fetches the issuer's keys. It opens no socket.
+// CheckListener reads the stores, keytabs and users that a listener's settings name. Unless offline is set, it also logs in
+// to the KDC and fetches the issuer's keys. It does not open the listener's socket.
 func CheckListener(ctx context.Context, c *config.Config, l config.Listener, offline bool) (check ListenerCheck) {
 	manager := New(Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
 	defer manager.Close()

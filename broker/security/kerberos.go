@@ -14,8 +14,8 @@ import (
 
 const kerberosLoginModule = "com.sun.security.auth.module.Krb5LoginModule"
 
-// kerberos makes GSSAPI. The service logs in at its KDC before the listener opens, so that a wrong key table is noticed
-// at start. Afterwards the key table is read again whenever it changes.
+// kerberos creates the GSSAPI mechanism. The service logs in to its KDC before the listener opens, so that a wrong keytab is
+// noticed at startup. Afterwards the keytab is read again whenever it changes.
 func (m *Manager) kerberos(c *config.Config, listener string, file config.JAASFile) (madeMechanism, error) {
 	options, err := login(c, listener, auth.MechanismGSSAPI, kerberosLoginModule, file)
 	if err != nil {

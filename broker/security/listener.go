@@ -22,8 +22,8 @@ type Listener struct {
 	config  config.Listener
 	gate    *auth.GateOptions // of a SASL listener, else nil
 	files   *tlsconf.Server   // of a TLS listener, else nil
-	tls     *tls.Config       // follows files
-	mapper  *tlsconf.Mapper   // of certificates, on a TLS listener without SASL
+	tls     *tls.Config       // always uses the current contents of the TLS files
+	mapper  *tlsconf.Mapper   // maps certificates to principals, on a TLS listener without SASL
 
 	anonymous anonymousPrincipals
 }
@@ -94,7 +94,7 @@ func (l *Listener) AnonymousPrincipal(address netip.Addr) (p auth.Principal, byA
 // the token, because the token may have been removed during the login.
 func (l *Listener) TokenExists(id string) bool { return l.manager.tokens.Exists(id) }
 
-// Expiries returns when the certificates of the listener's stores expire, the next first.
+// Expiries returns when the certificates in the listener's stores expire, earliest first.
 func (l *Listener) Expiries() []tlsconf.Expiry {
 	if l.files == nil {
 		return nil

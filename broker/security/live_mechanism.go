@@ -17,12 +17,13 @@ type liveMechanism struct {
 	listener, name string
 
 	current atomic.Pointer[auth.Mechanism]
-	// plain has the login options of current if that is PLAIN. It changes after current; see Passwords.Unchanged.
+	// plain holds the login options if the mechanism is PLAIN. It is updated after the field current; see
+	// Passwords.Unchanged.
 	plain atomic.Pointer[map[string]string]
 
 	// Used at start, and afterwards only by the goroutine that applies metadata changes.
 	settings [sha256.Size]byte  // digest of the settings last tried, valid or not
-	stop     context.CancelFunc // ends what current does in the background
+	stop     context.CancelFunc // stops the background work of the mechanism in use
 }
 
 // Name is the mechanism's name.

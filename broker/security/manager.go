@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// filesWatchInterval is how often TLS files and key tables are checked for changes.
+// filesWatchInterval is how often TLS files and keytabs are checked for changes.
 const filesWatchInterval = 10 * time.Second
 
 // Store is what this package needs of the metadata store.
@@ -31,7 +31,7 @@ type Options struct {
 	Config *config.Config // in force at start
 	Store  Store
 	Logger *slog.Logger
-	Clock  *clock.Clock // by which tokens and SASL sessions expire; the system's
+	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
 	// ScramPepper is the secret from which salts for unknown SCRAM users are derived, unless there is a
 	// delegation.token.secret.key. If it is empty, New makes a random one.
 	ScramPepper auth.Secret
@@ -49,7 +49,7 @@ type Manager struct {
 	// kerberosReplays is shared by all listeners: an authenticator that one listener has accepted is refused by the
 	// others.
 	kerberosReplays *kerberos.Replays
-	hashing         *auth.Turns // of passwords of PLAIN, for all listeners
+	hashing         *auth.Turns // limits concurrent password hashing, across all listeners
 
 	config          atomic.Pointer[config.Config] // in force
 	scramIterations scramIterations

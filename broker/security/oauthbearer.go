@@ -14,7 +14,8 @@ import (
 
 const allowUnsecured = "For tests, barnabas.oauthbearer.unsecured.allowed=true allows it"
 
-// bearer makes OAUTHBEARER. The check of the result loads the issuer's keys before the first client can connect.
+// bearer creates the OAUTHBEARER mechanism. The result's check function loads the issuer's keys before the first client can
+// connect.
 func (m *Manager) bearer(c *config.Config, listener, class string, file config.JAASFile) (madeMechanism, error) {
 	options, err := login(c, listener, auth.MechanismOAuthBearer, bearerLoginModule, file)
 	if err != nil {
@@ -71,8 +72,8 @@ func (m *Manager) bearer(c *config.Config, listener, class string, file config.J
 	return madeMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run}, nil
 }
 
-// notVerified is the error of a listener whose tokens are not checked for a claim. Kafka 4.4
-// does not start either; 4.3 warned.
+// notVerified returns the error for a listener that has no expected value for a claim. Kafka 4.4 also refuses to start in
+// this case; 4.3 only warned.
 func notVerified(claim string) error {
 	return fmt.Errorf("sasl.oauthbearer.expected.%[1]s is not set. Set it, or accept tokens with any %[1]s by sasl.oauthbearer.allow.unverified.%[1]s=true", claim)
 }

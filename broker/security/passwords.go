@@ -87,8 +87,8 @@ func checkPlain(m auth.Mechanism, peer auth.Peer, user, password string) (*auth.
 	return step.Done, err
 }
 
-// checkScram runs both sides of a SCRAM exchange in this process. Only the client's side can prove that it has the
-// password, and only the mechanism can read what is stored of it.
+// checkScram runs both sides of a SCRAM exchange in this process. Both are needed: only the client side can compute a proof
+// from the password, and only the mechanism can read the stored credential.
 func (p *Passwords) checkScram(ctx context.Context, m auth.Mechanism, peer auth.Peer, user, password string) (*auth.Identity, error) {
 	if user == "" || password == "" || len(user)+len(password) > m.MaxTokenBytes()/2 {
 		return nil, errors.New("the name or the password is empty or too long")

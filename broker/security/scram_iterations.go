@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// scramIterations finds the iteration count that most SCRAM credentials have. The server tells this count to clients
-// that name an unknown user, so that they cannot tell unknown users from most existing ones. A user with another count
-// can still be told from an unknown one.
+// scramIterations finds the iteration count that most SCRAM credentials have. The server sends this count to clients that
+// name an unknown user, so that they cannot distinguish unknown users from most existing ones. A user with a different count
+// can still be distinguished from an unknown one.
 type scramIterations struct {
 	changed atomic.Int64 // version of the image in which a credential changed last
 	counted atomic.Pointer[countedIterations]

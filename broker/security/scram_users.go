@@ -45,7 +45,7 @@ func CheckScramUsers(c *config.Config) error {
 	return err
 }
 
-// scramUsers reads the SCRAM users that the configuration names, in itself and in a file.
+// scramUsers reads the SCRAM users from barnabas.scram.users and from the file named by barnabas.scram.users.file.
 func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 	add := func(key, text string) error {
 		users, err := auth.ParseScramUsers(text)

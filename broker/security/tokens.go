@@ -23,7 +23,7 @@ type Tokens struct {
 	secrets       *auth.TokenSecrets // nil where delegation.token.secret.key is not set
 
 	mu     sync.Mutex        // a leaf in the lock order
-	byHMAC map[string]string // token ids by HMAC. May lag behind the metadata, so an id from here must be looked up there
+	byHMAC map[string]string // token ids by HMAC. It may lag behind the metadata, so confirm each id in the image
 }
 
 func newTokens(c *config.Config) *Tokens {
@@ -151,8 +151,8 @@ func (m *Manager) sweepTokens() {
 	}
 }
 
-// removesTokens reports whether this broker has to remove expired tokens. That is the task of the controller, or of the
-// first live broker if the controller is not a broker.
+// removesTokens reports whether this broker is responsible for removing expired tokens. That is the controller's job or, if
+// the controller is not a broker, the job of the first live broker.
 func (m *Manager) removesTokens(image *metadata.Image) bool {
 	if image.Broker(image.ControllerID()) != nil {
 		return image.ControllerID() == m.opts.NodeID

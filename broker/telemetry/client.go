@@ -20,7 +20,7 @@ type Client struct {
 // maxKeptBytes is how much of each name of a client is kept with its instance.
 const maxKeptBytes = 1 << 10
 
-// shortened returns the client with only the beginnings of long names.
+// shortened returns a copy of the client with long names truncated to maxKeptBytes.
 func (client *Client) shortened() Client {
 	short := *client
 	for _, name := range []*string{&short.ID, &short.SoftwareName, &short.SoftwareVersion} {

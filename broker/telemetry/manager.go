@@ -19,16 +19,16 @@ import (
 const (
 	// maxClientInstances bounds the cache of clients; the least recently seen goes first.
 	maxClientInstances = 16384
-	// defaultPushInterval holds for clients that no subscription matches.
+	// defaultPushInterval applies to clients that no subscription matches.
 	defaultPushInterval = 5 * time.Minute
-	// minInstanceLife is how long a client is at least remembered after its last request.
+	// minInstanceLife is the minimum time for which a client is remembered after its last request.
 	minInstanceLife = time.Minute
 	// allMetrics as a subscribed metric means every metric that a client has.
 	allMetrics = "*"
 )
 
-// Manager tracks client instances and their subscriptions. Without a receiver the two
-// APIs are not advertised, as on an Apache broker without one, but are served.
+// Manager tracks client instances and their subscriptions. Without a receiver, GetTelemetrySubscriptions and PushTelemetry
+// are still served but not advertised, as on an Apache broker without a receiver.
 //
 // A client instance is removed when its connection closes, when it has been silent for
 // three push intervals, or when it is the least recently seen of too many.
@@ -46,7 +46,7 @@ type Manager struct {
 	recent        list.List // of *clientInstance, the last seen in front
 	connections   map[uint64]*connectionState
 
-	// receiving is held while a payload is decompressed. So only one at a time takes memory.
+	// receiving is held while a payload is decompressed, so that only one payload at a time uses memory.
 	receiving sync.Mutex
 	plain     []byte
 }
@@ -69,7 +69,7 @@ type clientInstance struct {
 // connectionState counts the pushes of one connection. Guarded by Manager.mu.
 type connectionState struct {
 	instance protocol.UUID // the last one seen on the connection
-	pushes   int           // since the time below
+	pushes   int           // pushes in the interval that started at the field since
 	since    time.Time
 }
 
@@ -241,7 +241,7 @@ func (c *clientInstance) check(p Push, now time.Time, maxBytes int) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest,
 			"Client [%s] sent the previous request with state terminating to TRUE, can not acceptany requests after that", c.id)
 	}
-	// The first push after a get may come early: clients spread it over the interval.
+	// The first push after GetTelemetrySubscriptions may come early, because clients spread their pushes over the interval.
 	if c.lastGet.After(c.lastPush) || now.Sub(c.lastPush) >= c.interval {
 		c.lastPush = now
 	} else if !p.Terminating {
@@ -353,8 +353,8 @@ func (m *Manager) newInstanceLocked(id protocol.UUID, client Client) *clientInst
 	return c
 }
 
-// subscriptionID computes the id of what a client is asked for. It is the same on every broker, so a client that moves to
-// another one keeps its subscription.
+// subscriptionID computes the id of a client's subscription. It is the same on every broker, so a client that moves to
+// another broker keeps its subscription.
 func subscriptionID(metrics []string, interval time.Duration, client protocol.UUID) int32 {
 	return int32(crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %d %s", metrics, interval, client)))
 }

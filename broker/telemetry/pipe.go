@@ -19,7 +19,7 @@ type pipeReceiver struct {
 	stop  chan struct{} // closed: write what is queued, and end
 	ended chan struct{} // closed by the writer
 
-	queued  atomic.Int64          // bytes in queue and with the writer
+	queued  atomic.Int64          // bytes that are queued or being written
 	failure atomic.Pointer[error] // of a write; the next receive returns it
 }
 
