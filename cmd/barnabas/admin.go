@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/exposition"
 )
 
-// adminListenerKey is where the administration port is to be; empty turns it off.
+// adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
 const adminListenerKey = "barnabas.admin.listener"
 
 // controllerOnly is what the administration port shows on a node that is only a controller.
@@ -28,9 +28,9 @@ func (c controllerOnly) Problems() []string { return nil }
 // WriteMetrics implements admin.Broker.
 func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
-// openAdmin opens the administration port. Call it before anything that takes time, so that
-// health checks do not take a long recovery for a dead process. If the port is not configured
-// and the default one is in use, as by another broker on the machine, the broker runs without.
+// openAdmin opens the administration port. Call it before anything slow, so that health checks do not mistake a long
+// recovery for a dead process. If the port is not configured and the default one is in use, for example by another broker on
+// the machine, the broker runs without the port.
 func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*admin.Server, error) {
 	address := c.Broker().AdminListener
 	if address == "" {

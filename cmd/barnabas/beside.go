@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// besideBroker starts what a server runs and a broker of a test does not: the log of incidents, and barnabas.balance=auto.
-// stop returns when both have ended.
+// besideBroker starts the background tasks that a server runs but a test broker does not: the incident log and the balancer
+// (barnabas.balance=auto). stop ends both and waits for them.
 func besideBroker(ctx context.Context, s *server.Server, o server.Options) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

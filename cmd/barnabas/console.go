@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/config"
 )
 
-// defaultConsole is where the console is at a start without a configuration.
+// defaultConsole is the address of the console when the broker starts without a configuration.
 const defaultConsole = "localhost:9645"
 
 // consoleDefault switches the console on at a start without a configuration, for this machine only. If another program has

@@ -14,9 +14,9 @@ import (
 // mount a server.properties.
 var mountedFiles = []string{"/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties", "/etc/barnabas/server.properties"}
 
-// containerDefaults completes the options of `start --env` as the images of Apache Kafka do. It reads
-// a server.properties that is mounted. Without configured listeners the broker advertises localhost,
-// where the port of the container is published.
+// containerDefaults fills in the options of `start --env` as Apache Kafka's container images do. It uses a mounted
+// server.properties if there is one. If no listeners are configured, the broker advertises localhost, where the container's
+// port is published.
 func containerDefaults(o *config.Options) {
 	if o.File == "" {
 		if i := slices.IndexFunc(mountedFiles, isFile); i >= 0 {
@@ -39,10 +39,11 @@ func containerDefaults(o *config.Options) {
 // volume is where an image keeps its data if log.dirs does not say otherwise.
 type volume struct {
 	dir    string
-	mounts []string // where compose files mount the volume: dir, or above it
+	mounts []string // where compose files mount the volume: at dir or at one of its parents
 }
 
-// volumes are those of our image, which container engines always mount, and of the images that it replaces.
+// volumes lists the volume of our image, which container engines always mount, followed by the volumes of the images that
+// ours can replace.
 var volumes = []volume{
 	{"/var/lib/barnabas", nil},
 	{"/var/lib/kafka/data", []string{"/var/lib/kafka/data", "/var/lib/kafka"}},             // Confluent
@@ -50,9 +51,10 @@ var volumes = []volume{
 	{"/tmp/kraft-combined-logs", []string{"/tmp/kraft-combined-logs"}},                     // Apache Kafka
 }
 
-// containerDataDir chooses the data directory of a container whose configuration names none: the first that has data, or the first
-// other than ours that is mounted. It returns "" for the first of volumes, which is the default of the image. A new cluster beside existing data, or outside of the volume that
-// outlives the container, would look like lost records.
+// containerDataDir chooses the data directory of a container whose configuration names none. It picks the first volume that
+// has data or, failing that, the first mounted volume of another image. It returns "" for volumes[0], which is the default
+// of our image. A wrong choice would look like lost records: the broker would start a new cluster next to the existing data,
+// or write outside the volume that outlives the container.
 func containerDataDir(volumes []volume, mounts []string) string {
 	if hasData(volumes[0].dir) {
 		return ""
@@ -70,7 +72,7 @@ func containerDataDir(volumes []volume, mounts []string) string {
 	return ""
 }
 
-// unusedData returns the directories among those of volumes that have the data of a broker and are not in logDirs.
+// unusedData returns the volume directories that contain a broker's data but are not in logDirs.
 func unusedData(volumes []volume, logDirs []string) (dirs []string) {
 	for _, v := range volumes {
 		if hasData(v.dir) && !slices.ContainsFunc(logDirs, func(dir string) bool { return filepath.Clean(dir) == v.dir }) {
@@ -101,10 +103,9 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// formatForContainer gives new data directories the cluster id that the environment names:
-// CLUSTER_ID for the apache/kafka image, KAFKA_KRAFT_CLUSTER_ID for the Bitnami image. Directories that
-// have one keep it. If the metadata is in ZooKeeper, it does nothing: ZooKeeper has the cluster id, and the node id
-// may have to be drawn there first.
+// formatForContainer gives new data directories the cluster id from the environment: CLUSTER_ID for the apache/kafka image,
+// KAFKA_KRAFT_CLUSTER_ID for the Bitnami image. Directories that already have a cluster id keep it. If the metadata is in
+// ZooKeeper, it does nothing: ZooKeeper has the cluster id, and the node id may have to be allocated there first.
 func formatForContainer(c *config.Broker, getenv func(string) string) error {
 	if c.ZooKeeper.Connect != "" {
 		return nil

@@ -23,9 +23,9 @@ Flags:
   -h, --help                  show this help
 `
 
-// examine reports what would go wrong if a broker were started with these arguments, which
-// are those of start, with --offline and -o json. It exits with 0 if nothing keeps the
-// broker from serving, with 1 if something does, with 2 if the command line makes no sense.
+// examine implements barnabas doctor: it reports what would go wrong if a broker were started with these arguments. It takes
+// the arguments of start, plus --offline and -o json. The exit code is 0 if nothing keeps the broker from serving, 1 if
+// something does, and 2 if the command line is invalid.
 func examine(args []string, stdout, stderr io.Writer) int {
 	var rest []string
 	asJSON, offline := false, false

@@ -151,7 +151,7 @@ func appendMessage(b []byte, s string) []byte {
 	return b
 }
 
-// printable reports whether the text is UTF-8 that leaves a terminal's cursor on its line.
+// printable reports whether s is valid UTF-8 that has only printable characters.
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsPrint(c) })
 }

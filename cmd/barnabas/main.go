@@ -26,7 +26,7 @@ import (
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/testbroker"
 )
 
-// version is set by the linker; a build without it says what the module knows.
+// version is set by the linker. If it is not, versionString uses the module version from the build information.
 var version string
 
 func main() {

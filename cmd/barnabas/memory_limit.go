@@ -31,8 +31,8 @@ func limitMemory(logger *slog.Logger) {
 	logger.Info("Keeping to the memory limit of the control group", "bytes", limit)
 }
 
-// cgroupMemoryLimit returns the lowest memory limit of the process's control groups, of version 1 or
-// 2, and of those that they are in; math.MaxInt64 if there is none. root is the file system's.
+// cgroupMemoryLimit returns the lowest memory limit among the process's control groups (v1 or v2) and their ancestors, or
+// math.MaxInt64 if there is no limit. The parameter root is the root of the file system.
 func cgroupMemoryLimit(root fs.FS) int64 {
 	limit := int64(math.MaxInt64)
 	groups, err := fs.ReadFile(root, "proc/self/cgroup")
@@ -56,7 +56,8 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 		} else if kind[0] != "cgroup2" {
 			continue
 		}
-		// A container may see its own group alone: then its path lies outside what is mounted.
+		// A container may see only its own group. The group's path then lies outside the mounted subtree, so use the root of
+		// the mount.
 		group, inside := strings.CutPrefix(groupOf(string(groups), controller), strings.TrimSuffix(fields[3], "/"))
 		if !inside {
 			group = "/"
@@ -74,8 +75,8 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 	return limit
 }
 
-// groupOf returns the path of the control group that a line of /proc/self/cgroup has for a
-// controller, which is empty in version 2.
+// groupOf returns the path of the control group that /proc/self/cgroup lists for a controller. In cgroup v2 the controller
+// name is empty.
 func groupOf(groups, controller string) string {
 	for line := range strings.Lines(groups) {
 		if part := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3); len(part) == 3 && slices.Contains(strings.Split(part[1], ","), controller) {

@@ -10,14 +10,14 @@ import (
 
 const (
 	memoryCheck  = 5 * time.Second
-	memoryToKeep = 8 << 20 // bytes beside the live heap that are not worth a collection
-	memoryPause  = 24      // checks between two returns: two minutes, after which Go's runtime collects in any case
+	memoryToKeep = 8 << 20 // this many bytes beyond the live heap are not worth a collection
+	memoryPause  = 24      // checks between two returns: two minutes, the interval of Go's forced collections
 )
 
-// memoryReturner gives memory that a load has left behind back to the operating system. Go's runtime keeps as much as its
-// last garbage collection planned for, and without a load the next one comes after two minutes.
+// memoryReturner returns memory to the operating system after a period of load. Go's runtime keeps as much memory as its
+// last garbage collection planned for, and in an idle process the next collection comes only after two minutes.
 type memoryReturner struct {
-	seen uint64 // collections until the last check
+	seen uint64 // number of collections at the time of the last check
 	rest int    // checks until memory may be returned again
 }
 
@@ -41,14 +41,15 @@ func (r *memoryReturner) check() {
 	if !r.due(collections, live, held) {
 		return
 	}
-	runtime.GC() // buffers in pools outlive one collection
+	runtime.GC() // buffers in a sync.Pool survive one collection, so collect twice
 	debug.FreeOSMemory()
 	r.seen, _, _ = heapState()
 	r.rest = memoryPause
 }
 
-// due reports whether memory is to be returned: no collection since the last check, so there is little load, less than half
-// of what is held is live, and the last return is some minutes ago.
+// due reports whether memory should be returned now. Three conditions must hold: there has been no collection since the last
+// check, which indicates little load; less than half of the memory held is live; and the last return was at least
+// memoryPause checks ago.
 func (r *memoryReturner) due(collections, live, held uint64) bool {
 	calm := collections == r.seen
 	r.seen = collections
@@ -59,8 +60,8 @@ func (r *memoryReturner) due(collections, live, held uint64) bool {
 	return calm && held > 2*live+memoryToKeep
 }
 
-// heapState returns how many garbage collections there were, the bytes that the last one found live, and those that the
-// heap holds of the operating system's memory.
+// heapState returns the number of garbage collections so far, the bytes that the last collection found live, and the bytes
+// of operating system memory that the heap holds.
 func heapState() (collections, live, held uint64) {
 	samples := []metrics.Sample{
 		{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"},

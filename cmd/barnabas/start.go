@@ -64,7 +64,7 @@ func start(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 	defer stop()
 	if os.Getenv("GOGC") == "" {
-		// The live heap is small; fewer cycles cost little memory.
+		// The live heap is small, so collecting less often costs little memory.
 		debug.SetGCPercent(200)
 	}
 	limitMemory(logger)
@@ -84,12 +84,12 @@ func start(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// exitApacheDir is the exit code of a start that refuses a data directory of Apache Kafka. It is EX_CONFIG of sysexits.h:
-// systemd does not try again.
+// exitApacheDir is the exit code when the broker refuses a data directory of Apache Kafka. It is EX_CONFIG from sysexits.h,
+// after which systemd does not restart the service.
 const exitApacheDir = 78
 
-// stopSignals are the signals that stop the broker cleanly, as they do Apache's: a terminal that
-// is closed sends SIGHUP, unless the broker was started by nohup.
+// stopSignals returns the signals that stop the broker cleanly, the same as for Apache's broker. They include SIGHUP, which
+// a closing terminal sends, unless the broker was started with nohup.
 func stopSignals() []os.Signal {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -139,14 +139,14 @@ func logConfiguration(c *config.Config, logger *slog.Logger) {
 		}
 	}
 	for _, w := range c.Weaknesses() {
-		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the line with the address for clients shows it
+		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "Clients connect to" line already says so
 		if !w.Local && !byDefault && w.Key != adminListenerKey { // the administration port logs its own warning
 			logger.Warn("Insecure: "+w.Text, "key", w.Key)
 		}
 	}
 }
 
-// places returns lines about the places that a user of the broker looks for: data, listeners, metrics and the console.
+// places returns log lines that say where the data, the listeners, the metrics and the console are.
 func places(c *config.Config, listeners []broker.Listener, port *admin.Server, running *broker.Broker) []string {
 	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
 	for _, l := range listeners {
@@ -192,7 +192,7 @@ func explainConfigError(stderr io.Writer, err error) {
 	fmt.Fprintln(stderr, "barnabas:", err)
 }
 
-// durability says what a power cut leaves of acknowledged records.
+// durability returns a log line that says whether acknowledged records survive a power failure.
 func durability(c *config.Config) string {
 	switch value, _ := c.Value("barnabas.durable"); value {
 	case "on":
@@ -261,7 +261,7 @@ func serve(ctx context.Context, o server.Options) error {
 		logger.Error("Shutdown broker because its directories have failed", "err", failure)
 	}
 	stopBeside()
-	notifySystemd("STOPPING=1") // for its status only
+	notifySystemd("STOPPING=1") // only updates the status that systemd shows
 	logger.Info(name + " shutting down")
 	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+c.Broker().Network.ShutdownWait)
 	defer cancel()

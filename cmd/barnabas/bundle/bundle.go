@@ -1,5 +1,5 @@
-// Package bundle implements barnabas debug bundle: it collects what somebody else needs to find out why a node or a
-// cluster is in trouble, in one archive without passwords and records.
+// Package bundle implements barnabas debug bundle. It collects what another person needs to diagnose a node or a cluster
+// into one archive, which contains no passwords and no records.
 package bundle
 
 import (
@@ -39,8 +39,8 @@ Flags:
 `
 
 const (
-	patience    = 30 * time.Second // for each part
-	maxPart     = 32 << 20         // bytes of each part; of logs the newest
+	patience    = 30 * time.Second // time limit for reading each part
+	maxPart     = 32 << 20         // bytes per part; a longer log keeps its newest lines
 	journalSize = "50000"          // lines
 )
 
@@ -64,7 +64,7 @@ func Run(args []string, program string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
-	if err != nil { // doctor.txt says the same in full
+	if err != nil { // doctor.txt reports these errors in full
 		fmt.Fprintln(stderr, "barnabas debug: the configuration has errors, so the node itself is not asked:", err)
 		c = nil
 	}
@@ -131,7 +131,7 @@ func parse(args []string) (file, output, bootstrap string, logs []string, err er
 	return file, output, bootstrap, logs, nil
 }
 
-// parts returns what the archive has. Each part is read on its own, so that the rest is there if one fails.
+// parts returns the files of the archive. Each part is read independently, so one failure does not affect the other parts.
 func parts(c *config.Config, file, program, bootstrap string, logs []string) []part {
 	list := []part{
 		{"version.txt", run(nil, program, "version")},
@@ -165,7 +165,8 @@ func parts(c *config.Config, file, program, bootstrap string, logs []string) []p
 	return list
 }
 
-// ofNode returns what the configuration leads to: its settings, the disks, and what the process says.
+// ofNode returns the parts that need the node's configuration: its settings, its disk usage, and the pages of its
+// administration port.
 func ofNode(c *config.Config) []part {
 	list := []part{
 		{"configuration.txt", func(context.Context) ([]byte, error) { return []byte(strings.Join(c.Print(false), "\n") + "\n"), nil }},
@@ -180,7 +181,7 @@ func ofNode(c *config.Config) []part {
 	return list
 }
 
-// local replaces the host of an address that all networks reach.
+// local replaces a wildcard host in a listen address with localhost.
 func local(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err == nil && (host == "" || host == "0.0.0.0" || host == "::") {
@@ -189,7 +190,8 @@ func local(address string) string {
 	return address
 }
 
-// run returns what a program prints. Its exit code does not matter if it has printed something: doctor and status tell of trouble by it.
+// run returns a function that runs a program and returns its output. The exit code is ignored if there is output, because
+// doctor and status use the exit code to report that they found a problem.
 func run(env []string, program string, args ...string) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		var out bytes.Buffer
@@ -220,7 +222,7 @@ func page(url string) func(context.Context) ([]byte, error) {
 	}
 }
 
-// newest returns the end of a file.
+// newest returns a function that reads the last maxPart bytes of a file.
 func newest(path string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
 		f, err := os.Open(path)
@@ -237,7 +239,7 @@ func newest(path string) func(context.Context) ([]byte, error) {
 	}
 }
 
-// write reads all parts at the same time, writes the archive, and returns what it lacks.
+// write reads all parts concurrently, writes the archive, and returns a message for each part that could not be read.
 func write(ctx context.Context, w io.Writer, parts []part) (missing []string, err error) {
 	z := gzip.NewWriter(w)
 	archive := tar.NewWriter(z)

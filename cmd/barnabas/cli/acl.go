@@ -89,15 +89,14 @@ func aclListCommand() *command {
 	}
 }
 
-// selection is the filters of the resources and principals of the flags; without any it is
-// everything.
+// selection returns filters for the resources and principals that the flags name. If they name none, it matches all ACLs.
 func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
 	var filters []acl.Filter
 	for _, pattern := range o.patterns(p) {
 		filters = append(filters, pattern.filter())
 	}
 	if o.cluster && p != acl.Literal {
-		filters = append(filters, clusterPattern().filter()) // patterns leaves it out for other types than literal
+		filters = append(filters, clusterPattern().filter()) // o.patterns includes the cluster only for literal patterns
 	}
 	if len(filters) == 0 {
 		filters = append(filters, acl.Everything)
@@ -194,7 +193,7 @@ that are written for that principal; otherwise all ACLs of the resources. It sho
 					if !e.confirm(fmt.Sprintf("Delete %d ACLs? (y/n) ", len(list))) {
 						return &failure{what: "nothing was deleted", do: "--force deletes without asking."}
 					}
-					// The answer may have taken long.
+					// The user may have taken a long time to confirm, so start a new timeout.
 					var cancel context.CancelFunc
 					ctx, cancel = context.WithTimeout(e.ctx, e.timeout)
 					defer cancel()
@@ -232,7 +231,7 @@ func (o *aclOptions) deletion() ([]acl.Filter, error) {
 	return filters, nil
 }
 
-// confirm asks a question on standard error; y is yes.
+// confirm asks a question on standard error and reports whether the user answers y.
 func (e *env) confirm(question string) bool {
 	fmt.Fprint(e.stderr, question)
 	return strings.EqualFold(e.answer(), "y")

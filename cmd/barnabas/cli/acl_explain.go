@@ -108,8 +108,8 @@ type authorizerSettings struct {
 	notes   []string // what could not be read, or is out of the ordinary
 }
 
-// authorizerSettings reads the settings of the authorizer: from the broker's configuration file, if
-// it is given, and from a broker those that brokers show.
+// authorizerSettings reads the settings of the authorizer. It reads the broker's configuration file, if one is given, and
+// asks a broker for the settings that DescribeConfigs returns.
 func (a *admin) authorizerSettings(ctx context.Context, file string) (s authorizerSettings, err error) {
 	values := map[string]string{}
 	if file != "" {
@@ -160,7 +160,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	return s, nil
 }
 
-// isOn reads a switch of the broker as the broker does; without a value it has its default.
+// isOn parses a boolean broker setting the way the broker does. A missing setting has its default value.
 func isOn(values map[string]string, name string) (bool, error) {
 	key := config.LookupBroker(name)
 	value, ok := values[name]
@@ -174,7 +174,7 @@ func isOn(values map[string]string, name string) (bool, error) {
 	return on, nil
 }
 
-// readProperties reads a properties file; of a key that is there twice the last counts.
+// readProperties reads a properties file. If a key appears twice, the last value wins.
 func readProperties(path string) (map[string]string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -191,7 +191,7 @@ func readProperties(path string) (map[string]string, error) {
 	return values, nil
 }
 
-// authorizer returns an authorizer that decides as that of the broker does, from all ACLs of the cluster.
+// authorizer loads all ACLs of the cluster into an authorizer that makes the same decisions as the broker's.
 func (a *admin) authorizer(ctx context.Context, options acl.Options) (*acl.StandardAuthorizer, error) {
 	everything := acl.Everything
 	list, err := a.describeACLs(ctx, &everything)

@@ -93,7 +93,7 @@ func (e *env) showFindings(found []acl.Finding) error {
 	})
 }
 
-// unusedACLs asks a broker's administration port.
+// unusedACLs asks a broker's administration port for the ACLs that the broker has not used since it started.
 func unusedACLs(ctx context.Context, address string) ([]acl.Binding, error) {
 	if !strings.Contains(address, "://") {
 		address = "http://" + address

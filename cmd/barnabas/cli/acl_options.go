@@ -53,14 +53,14 @@ func operationNames() (names []string) {
 	return names
 }
 
-// aclPattern is a pattern of resources, or of patterns when it selects.
+// aclPattern is a resource pattern. When ACLs are listed or deleted, it serves as a filter for resource patterns.
 type aclPattern struct {
 	kind    acl.ResourceType
 	name    *string // nil: any
 	pattern acl.PatternType
 }
 
-// String is Kafka's way to write it.
+// String formats the pattern as Kafka does.
 func (p aclPattern) String() string {
 	name := "<any>"
 	if p.name != nil {
@@ -77,7 +77,7 @@ type aclGroup struct {
 	entries []acl.Binding
 }
 
-// entryText is Kafka's way to write an ACL without its pattern.
+// entryText formats an ACL without its pattern, as Kafka does.
 func entryText(b *acl.Binding) string {
 	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", b.Principal, b.Host, b.Operation, b.Permission)
 }
@@ -143,7 +143,7 @@ func clusterPattern() aclPattern {
 	return aclPattern{acl.ClusterResource, &name, acl.Literal}
 }
 
-// entries are the ACLs for the given operations by the principals and hosts of the flags.
+// entries returns an ACL for each combination of the given operations with the principals and hosts in the flags.
 func (o *aclOptions) entries(operations []acl.Operation) ([]acl.Binding, error) {
 	var list []acl.Binding
 	add := func(permission acl.Permission, principals, hosts []string) error {
@@ -169,7 +169,7 @@ func (o *aclOptions) entries(operations []acl.Operation) ([]acl.Binding, error) 
 	return list, add(acl.Deny, o.denyPrincipals, o.denyHosts)
 }
 
-// named are the operations of the flags.
+// named returns the operations given with --operation, or All if there are none.
 func (o *aclOptions) named() ([]acl.Operation, error) {
 	if len(o.operations) == 0 {
 		return []acl.Operation{acl.All}, nil
@@ -193,8 +193,8 @@ func parseOperation(name string) (acl.Operation, error) {
 	return op, nil
 }
 
-// grouped works out what the flags ask for: ACLs by pattern, in order. Without principals
-// the groups are empty: all ACLs of the pattern.
+// grouped returns the ACLs that the flags describe, grouped by pattern and sorted. If the flags name no principals, the
+// groups are empty, which stands for all ACLs of the pattern.
 func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -265,8 +265,7 @@ func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 	return groups, nil
 }
 
-// tidy sorts the ACLs, drops what is there twice, and refuses operations that mean nothing
-// on the resource.
+// tidy sorts the ACLs, removes duplicates, and rejects operations that do not apply to the resource type.
 func (g *aclGroup) tidy() error {
 	slices.SortFunc(g.entries, func(a, b acl.Binding) int {
 		return cmp.Or(cmp.Compare(b.Permission, a.Permission), strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), strings.Compare(a.Host, b.Host))
@@ -285,7 +284,7 @@ func (g *aclGroup) tidy() error {
 	return nil
 }
 
-// bindings are whole ACLs.
+// bindings returns the entries of the group as complete ACLs, with the resource pattern filled in.
 func (g *aclGroup) bindings() []acl.Binding {
 	list := slices.Clone(g.entries)
 	for i := range list {

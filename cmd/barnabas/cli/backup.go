@@ -35,10 +35,10 @@ type manifest struct {
 	Version  int               `json:"version"` // 1
 	Cluster  string            `json:"cluster"`
 	Time     time.Time         `json:"time"`
-	Settings map[string]string `json:"settings"` // set for all brokers while they run
+	Settings map[string]string `json:"settings"` // dynamic settings that apply to all brokers
 	ACLs     []aclRow          `json:"acls"`
 	Quotas   []savedQuota      `json:"quotas"`
-	Users    []scramCredential `json:"users"` // without passwords, which no broker gives away
+	Users    []scramCredential `json:"users"` // without passwords, which brokers never return
 	Topics   []savedTopic      `json:"topics"`
 }
 
@@ -103,7 +103,7 @@ func (e *env) backup(dir string, patterns []string) error {
 	}
 	for i := range m.Topics {
 		if t := &m.Topics[i]; slices.Contains(chosen, t.Name) {
-			// The number keeps apart names that differ only in case, as some file systems do not.
+			// The number prevents collisions between topic names that differ only in case on case-insensitive file systems.
 			t.File = fmt.Sprintf("%d-%.100s.json.gz", i, t.Name)
 			if err := e.saveRecords(dir, t); err != nil {
 				return err
@@ -135,7 +135,8 @@ func (m *manifest) readTopics(ctx context.Context, a *admin, topics kadm.TopicDe
 		if t.IsInternal {
 			continue
 		}
-		// A partition that is being reassigned has more replicas than its topic.
+		// A partition that is being reassigned temporarily has extra replicas, so use the smallest count as the replication
+		// factor.
 		fewest := slices.MinFunc(t.Partitions.Sorted(), func(p, q kadm.PartitionDetail) int { return len(p.Replicas) - len(q.Replicas) })
 		m.Topics = append(m.Topics, savedTopic{Name: t.Topic, Partitions: int32(len(t.Partitions)), Replicas: int16(len(fewest.Replicas))})
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Topic})
@@ -153,7 +154,8 @@ func (m *manifest) readTopics(ctx context.Context, a *admin, topics kadm.TopicDe
 		for _, c := range r.Configs {
 			switch {
 			case c.Source != source:
-			case c.Name == metadata.DrainedBrokersKey, strings.Contains(c.Name, ".replication.throttled."): // these are about the present brokers
+			// These settings refer to the brokers of this particular cluster, so they are not saved.
+			case c.Name == metadata.DrainedBrokersKey, strings.Contains(c.Name, ".replication.throttled."):
 			case c.Value == nil:
 				fmt.Fprintf(a.env.stderr, "barnabas: warning: %s is not saved, because brokers do not show its value\n", printable(c.Name))
 			default:
@@ -196,8 +198,8 @@ func (m *manifest) readRights(ctx context.Context, a *admin) error {
 	return err
 }
 
-// saveRecords writes the file of a topic. The offsets of groups are read before the records, so that a group that is
-// restored may read a record twice, but leaves out none.
+// saveRecords writes the file of a topic. It reads the offsets of groups before the records, so a restored group may read a
+// record twice but never skips one.
 func (e *env) saveRecords(dir string, t *savedTopic) error {
 	err := e.asking(func(ctx context.Context, a *admin) error {
 		committed, err := (&copying{source: a}).committed(ctx, t.Name)
@@ -231,8 +233,8 @@ func (e *env) saveRecords(dir string, t *savedTopic) error {
 	})
 }
 
-// warnOfOpenTransactions names the partitions in which a reader of committed records stops before the end. Records of
-// other producers behind that place are acknowledged, and cannot be saved yet.
+// warnOfOpenTransactions warns about partitions in which an open transaction stops a read_committed consumer before the end.
+// Other producers' records after that offset have been acknowledged, but cannot be saved yet.
 func (a *admin) warnOfOpenTransactions(ctx context.Context, topic string) error {
 	ends, err := a.offsetsAt(ctx, "latest", []string{topic})
 	if err != nil {
@@ -260,7 +262,8 @@ func writeSynced(name string, write func(io.Writer) error) error {
 	return err
 }
 
-// write shows what a backup has: the topics with records, and with all also the rest.
+// write prints a summary of the backup. It lists the topics that have records; if all is set, it also counts the ACLs,
+// quotas and settings and names the users.
 func (m *manifest) write(w io.Writer, all bool) error {
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")
 	for _, topic := range m.Topics {

@@ -50,7 +50,7 @@ func (d *certDir) flags(f *flagSet) {
 
 func (d *certDir) path(name string) string { return filepath.Join(d.dir, name) }
 
-// write writes one file; a secret one is for its owner alone.
+// write writes one file. A secret file is readable only by its owner.
 func (d *certDir) write(name string, data []byte, secret bool) error {
 	mode, flag := fs.FileMode(0o644), os.O_WRONLY|os.O_CREATE|os.O_EXCL
 	if secret {
@@ -92,7 +92,7 @@ func (d *certDir) load() (*tlsconf.DevCA, error) {
 	return ca, nil
 }
 
-// password is that of all PKCS12 stores of the directory.
+// password returns the password that all PKCS12 stores in the directory share.
 func (d *certDir) password() (string, error) {
 	data, err := os.ReadFile(d.path(passwordFile))
 	if err != nil {
@@ -156,7 +156,7 @@ func (d *certDir) makeAuthority(name string) (*tlsconf.DevCA, error) {
 	return ca, nil
 }
 
-// certFlags are those of certificates.
+// certFlags are the flags of the commands that issue certificates.
 type certFlags struct {
 	certDir
 	days         int32

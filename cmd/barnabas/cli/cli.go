@@ -20,10 +20,10 @@ import (
 // Exit codes.
 const (
 	exitOK         = 0
-	exitError      = 1 // the cluster refused, or could not be reached
-	exitUsage      = 2 // the command line makes no sense
+	exitError      = 1 // the cluster rejected a request or could not be reached
+	exitUsage      = 2 // the command line is invalid
 	exitIncomplete = 3 // consume got fewer records than it was to wait for
-	exitFound      = 4 // acl lint found something; cluster can-restart: not now
+	exitFound      = 4 // acl lint found something, or a condition such as can-restart does not hold yet
 )
 
 const defaultBootstrap = "localhost:9092"
@@ -36,27 +36,27 @@ type env struct {
 	stderr io.Writer
 	getenv func(string) string
 
-	bootstrap     string // "": what the client's properties say, else defaultBootstrap
+	bootstrap     string // if empty, the client's properties apply, and then defaultBootstrap
 	commandConfig string // a file of a Kafka client's properties
 	properties    []string
 	asNode        string // a broker's server.properties, or "env"; empty: not as a node
-	nodeID        int32  // of asNode; set with conf
+	nodeID        int32  // id of the node that asNode names; set together with conf
 	output        string // table or json
 	timeout       time.Duration
 
-	lines *bufio.Reader      // of stdin, for questions
+	lines *bufio.Reader      // reads the answers to prompts from stdin
 	conf  *clientconf.Client // made when it is first needed
 }
 
-// Streams are the outside of a call.
+// Streams connect a command to its process: the standard streams and the environment variables.
 type Streams struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 }
 
-// Run runs one command line, without the program's name, and returns the exit code. A
-// Kafka tool's name may stand first.
+// Run runs one command line, without the program's name, and returns the exit code. The first argument may be the name of a
+// Kafka tool.
 func Run(args []string, s Streams) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -145,7 +145,7 @@ func (e *env) run(c *command, args []string) error {
 	return err
 }
 
-// globalFlags are those that every command has.
+// globalFlags adds the flags that every command has.
 func (e *env) globalFlags(f *flagSet) {
 	e.bootstrap, e.output, e.timeout = e.getenv("BARNABAS_BOOTSTRAP"), "table", 10*time.Second
 	e.commandConfig = e.getenv("BARNABAS_COMMAND_CONFIG")

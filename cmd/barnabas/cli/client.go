@@ -66,7 +66,7 @@ func (e *env) nodeClient() (*clientconf.Client, error) {
 	return e.conf, nil
 }
 
-// connect makes a client. It connects when it first asks something, not before.
+// connect creates a client. The client does not open a connection until its first request.
 func (e *env) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	c, err := e.client()
 	if err != nil {
@@ -80,9 +80,9 @@ func (e *env) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 		kgo.DisableClientMetrics(),
 		kgo.DialTimeout(timeout),
 		kgo.RetryTimeout(timeout),
-		kgo.RequestTimeoutOverhead(min(max(timeout, 100*time.Millisecond), 15*time.Minute)), // all that the library takes
+		kgo.RequestTimeoutOverhead(min(max(timeout, 100*time.Millisecond), 15*time.Minute)), // the range that kgo accepts
 		kgo.RequestRetries(4),
-		// A person waits: the library's first pause of 250 ms is longer than most calls take.
+		// A user is waiting, and the library's first backoff of 250 ms is longer than most commands take.
 		kgo.RetryBackoffFn(func(n int) time.Duration { return min(time.Duration(n)*25*time.Millisecond, 250*time.Millisecond) }),
 		kgo.MetadataMinAge(10 * time.Millisecond),
 	}, opts...)
@@ -98,8 +98,8 @@ func (e *env) asking(fn func(ctx context.Context, c *admin) error) error {
 	return e.watching(0, 0, func(ctx context.Context, a *admin) (bool, error) { return true, fn(ctx, a) })
 }
 
-// watching calls fn with an administrative client, each time within the timeout, until fn is done or
-// patience is over. Errors that can go away, such as those of a broker that restarts, do not end it before.
+// watching calls fn with an administrative client every interval, until fn reports done or patience has elapsed. Each call
+// is limited by the timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
 func (e *env) watching(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
 	cl, err := e.connect()
 	if err != nil {
@@ -124,7 +124,7 @@ func (e *env) watching(interval, patience time.Duration, fn func(ctx context.Con
 	}
 }
 
-// admin is the administrative client, with the plain one for what it does not cover.
+// admin is the kadm client, plus the underlying kgo client for the requests that kadm does not cover.
 type admin struct {
 	*kadm.Client
 	raw       *kgo.Client
@@ -132,7 +132,7 @@ type admin struct {
 
 	env    *env
 	mu     sync.Mutex
-	direct map[string]*kgo.Client // by address; see at
+	direct map[string]*kgo.Client // clients for single brokers, by address; see admin.at
 }
 
 // topics returns what the cluster says of the named topics, or of all. A named
@@ -150,7 +150,7 @@ func (a *admin) topics(ctx context.Context, names ...string) (kadm.Metadata, err
 	return m, nil
 }
 
-// request sends one request of kmsg's and casts its answer.
+// request sends a kmsg request and returns the response as type T.
 func request[T kmsg.Response](ctx context.Context, a *admin, req kmsg.Request) (T, error) {
 	resp, err := a.raw.Request(ctx, req)
 	if err != nil {

@@ -60,8 +60,9 @@ func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, 
 	return err == nil, err
 }
 
-// updateDrained adds the brokers that a task drains to the list of drained ones, and removes those that the task gives replicas
-// again. It returns true if it has added some: the caller then has to read the state of the cluster again.
+// updateDrained updates the cluster's list of drained brokers. It adds the brokers that the task drains and removes the
+// brokers to which the task gives replicas again. It returns true if it added a broker; the caller then has to read the
+// state of the cluster again.
 func (a *admin) updateDrained(ctx context.Context, s *clusterState, task *replicaTask, moves []replicaMove) (changed bool, err error) {
 	if added := without(task.drains, s.Drained); len(added) > 0 {
 		known, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpAppend, added)

@@ -81,7 +81,8 @@ func parseFeatures(args []string) (wanted []featureChange, err error) {
 	return wanted, nil
 }
 
-// commonFeature is a feature with its highest level that every broker supports; 0 if one does not know it.
+// commonFeature is a feature with the highest level that every broker supports. That level is 0 if any broker does not know
+// the feature.
 type commonFeature struct {
 	featureRange
 	max int16
@@ -125,8 +126,9 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 	return common, nil
 }
 
-// featureChanges leaves out what is so already, and says which changes are final: controllers refuse to lower kraft.version, and to lower
-// metadata.version below a level that changed the records of the metadata, which nearly every level did.
+// featureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
+// Controllers refuse to lower kraft.version. They also refuse to lower metadata.version past a level that changed the
+// metadata records, and nearly every level did.
 func featureChanges(features []commonFeature, wanted []featureChange) []featureChange {
 	changes := []featureChange{}
 	for _, c := range wanted {
@@ -161,7 +163,7 @@ func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, val
 	if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
 		return err
 	}
-	for _, r := range resp.Results { // v1 has an error for each
+	for _, r := range resp.Results { // v1 has an error code for each feature
 		if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
 			return err
 		}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// internalFactors are the settings for the replicas of internal topics.
+// internalFactors maps each internal topic to the setting for its replication factor.
 var internalFactors = map[string]string{
 	"__consumer_offsets":  "offsets.topic.replication.factor",
 	"__transaction_state": "transaction.state.log.replication.factor",

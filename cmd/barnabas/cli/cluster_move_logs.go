@@ -78,7 +78,7 @@ func (a *admin) logDirs(ctx context.Context, broker int32) (kadm.DescribedLogDir
 	return dirs, failed(err, "cannot read the log directories of broker %d", broker)
 }
 
-// planLogMoves finds what is in a directory and checks that there is room for it in the other.
+// planLogMoves lists the replicas in the source directory and checks that the destination directory has room for them.
 func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) ([]logMove, error) {
 	for _, name := range []string{from, to} {
 		dir, known := dirs[name]
@@ -135,7 +135,7 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 	return errors.Join(errs...)
 }
 
-// watchLogMoves waits until the replicas are where they belong.
+// watchLogMoves waits until the replicas have arrived in the destination directory.
 func (e *env) watchLogMoves(broker int32, to string, moves []logMove, wait time.Duration) error {
 	left := 0
 	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// reassignment is a plan, in the form that kafka-reassign-partitions.sh takes too.
+// reassignment is a plan, in the format that kafka-reassign-partitions.sh also accepts.
 type reassignment struct {
 	Version    int           `json:"version"`
 	Partitions []replicaMove `json:"partitions"`
@@ -46,14 +46,15 @@ func (m *mover) flags(f *flagSet) {
 
 // replicaTask describes how a command wants to change the replicas of a cluster.
 type replicaTask struct {
-	// plan returns the moves that still have to be begun.
+	// plan returns the moves that have not been started yet.
 	plan func(*clusterState) ([]replicaMove, error)
-	// pending reports whether a partition still has to change for the task, even if an earlier call began that. Without
-	// it a repeated command would say "done" while the moves of the first call are still under way.
+	// pending reports whether the task still has to wait for a partition, even if an earlier run of the command started its
+	// move. Without this check, a repeated command would print "done" while the moves of the first run are still in
+	// progress.
 	pending func(*clusterPartition) bool
-	// drains are brokers that get nothing new from now on.
+	// drains lists the brokers that get no new replicas from now on.
 	drains []int32
-	// returns is true if all drained brokers are to get replicas again.
+	// The returns field is true if all drained brokers are to get replicas again.
 	returns bool
 }
 
@@ -141,7 +142,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 	return m.finish(e, task, waited)
 }
 
-// finish makes the preferred replicas lead the partitions that are completely moved. With --wait it first waits for all of them.
+// finish elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
 func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) error {
 	left := 0
 	var copies progress
@@ -214,7 +215,7 @@ func writeMoves(w io.Writer, moves []replicaMove, sizes map[partitionName]int64)
 	return err
 }
 
-// warnOfLost names partitions that cannot be copied for now.
+// warnOfLost warns about partitions that cannot be copied now, because none of their in-sync replicas is live.
 func (s *clusterState) warnOfLost(w io.Writer, moves []replicaMove) {
 	var lost examples
 	for i := range moves {
@@ -245,7 +246,7 @@ func checkRoom(moves []replicaMove, sizes map[partitionName]int64, room map[int3
 	return errors.Join(errs...)
 }
 
-// setSizes notes how large partitions are, for plans that look at it.
+// setSizes records the size of each partition, for the plans that take sizes into account.
 func (s *clusterState) setSizes(sizes map[partitionName]int64) {
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
@@ -253,8 +254,8 @@ func (s *clusterState) setSizes(sizes map[partitionName]int64) {
 	}
 }
 
-// replicaSizes returns how large partitions are and how much room brokers have, as far as the
-// brokers tell.
+// replicaSizes returns the size of each partition and the free disk space of each broker. Brokers that do not answer are
+// left out.
 func (a *admin) replicaSizes(ctx context.Context) (sizes map[partitionName]int64, room map[int32]int64, err error) {
 	replicas, dirs, err := a.sizesByBroker(ctx)
 	room = map[int32]int64{}
@@ -274,14 +275,14 @@ func largestReplicas(replicas map[partitionName]map[int32]int64) map[partitionNa
 	return sizes
 }
 
-// sizesByBroker is replicaSizes with the size of each replica, and the room in each data directory.
+// sizesByBroker is like replicaSizes, but returns the size of each replica and the free space of each data directory.
 func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[int32]int64, room map[int32][]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
 	sizes, room = map[partitionName]map[int32]int64{}, map[int32][]int64{}
 	for _, shard := range a.raw.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
 		if shard.Err != nil {
-			continue // it is away
+			continue // the broker is unreachable
 		}
 		resp := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {

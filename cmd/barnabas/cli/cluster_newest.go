@@ -16,8 +16,8 @@ import (
 // A change of the metadata does not reach all brokers at the same time, and a busy broker gets it late. A
 // command that asked any broker could see the cluster as it was before the previous command.
 
-// directly sends requests to the broker at one address. The client's own list of brokers comes from one
-// broker, and may lack a broker that has just joined.
+// directly is a requestor that sends requests to the broker at one address. It bypasses the client's own list of brokers,
+// which comes from a single broker and may lack a broker that has just joined.
 type directly struct{ client *kgo.Client }
 
 // Request implements kmsg.Requestor.
@@ -25,7 +25,7 @@ func (d directly) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	return d.client.SeedBrokers()[0].RetriableRequest(ctx, req)
 }
 
-// at returns the broker at an address.
+// at returns a requestor for the broker at the given address.
 func (a *admin) at(address string) (kmsg.Requestor, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +72,7 @@ func (a *admin) newestTopics(ctx context.Context) (*kmsg.MetadataResponse, error
 // broker only after some seconds. The list comes from the broker with the newest metadata. That broker is
 // returned too, for further requests.
 func (a *admin) brokers(ctx context.Context, quorum *clusterQuorum) ([]clusterBroker, kmsg.Requestor, error) {
-	versions := map[int32]int64{} // of the metadata; -1 for a broker that does not answer
+	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not answer
 	var newest kmsg.Requestor = a.raw
 	for asked := int32(-1); ; {
 		req := kmsg.NewPtrDescribeClusterRequest()
@@ -102,7 +102,7 @@ func (a *admin) brokers(ctx context.Context, quorum *clusterQuorum) ([]clusterBr
 	}
 }
 
-// askVersions asks the brokers that may serve, and were not asked yet, for the version of their metadata.
+// askVersions asks each unfenced broker for the version of its metadata, unless versions already has an entry for it.
 func (a *admin) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
 	ctx, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
@@ -119,7 +119,7 @@ func (a *admin) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterR
 			version := int64(-1)
 			if broker, err := a.at(brokerAddress(&b)); err == nil {
 				if resp, err := broker.Request(ctx, apiVersionsRequest()); err == nil {
-					// Apache's brokers and ours name the offset of their metadata here.
+					// Both Apache's brokers and ours report their metadata offset in this field.
 					version = max(0, resp.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch)
 				}
 			}
@@ -131,7 +131,8 @@ func (a *admin) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterR
 	wg.Wait()
 }
 
-// newestOf returns the broker with the highest version, of equal ones the first; -1 if none answers.
+// newestOf returns the broker with the highest version, preferring the lowest id in a tie. It returns -1 if no broker
+// answered.
 func newestOf(versions map[int32]int64) int32 {
 	newest := int32(-1)
 	for id, version := range versions {

@@ -24,7 +24,7 @@ import (
 // Names in the directory of a plan. Each node has a directory of its own beside them.
 const (
 	defaultPlanDir = "cluster"
-	commonFile     = "common.properties" // what is the same on all nodes, and secret
+	commonFile     = "common.properties" // the secret settings that all nodes share
 	adminFile      = "admin.properties"
 	nodeFile       = "server.properties"
 	nodeKeyFile    = "broker.pem"
@@ -90,7 +90,7 @@ type planWriter struct {
 
 	nodes []plannedNode // all of the cluster
 	added []plannedNode // nodes whose files were written
-	kept  []plannedNode // nodes that had theirs
+	kept  []plannedNode // nodes that already had their files
 	grown bool          // the cluster was planned before
 }
 
@@ -128,7 +128,7 @@ func (w *planWriter) begin(nodes []plannedNode) error {
 	return os.Rename(temporary, w.dir)
 }
 
-// number gives a node its id, and a vote if there are not enough yet.
+// number assigns a node its id, and makes it a voter if there are not enough voters yet.
 func (w *planWriter) number(n *plannedNode, id int32) {
 	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters
 	if n.Votes {
@@ -166,7 +166,8 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 		return err
 	}
 	if w.secure {
-		// With the names that `barnabas cert server barnabas-node HOST` gives: a running broker does not take up others.
+		// Use the same names as `barnabas cert server barnabas-node HOST`, so that the certificate can be renewed with that
+		// command: a running broker does not reload a certificate with different names.
 		pair, err := w.ca.Issue(tlsconf.DevCertificate{CommonName: nodeName, Hosts: []string{nodeName, n.Host}, Server: true, Client: true, Validity: plannedValidity})
 		if err != nil {
 			return err
@@ -237,7 +238,7 @@ func (w *planWriter) extend(nodes []plannedNode) error {
 			return err
 		}
 		if err := os.Rename(filepath.Join(temporary, n.Host), filepath.Join(w.dir, n.Host)); err != nil {
-			return err // with files in it, an existing directory is not replaced
+			return err // Rename does not replace a directory that contains files
 		}
 	}
 	return nil
@@ -267,10 +268,10 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 			case "node.id":
 				id, _ := strconv.ParseInt(p.Value, 10, 32)
 				n.ID = int32(id)
-			case "advertised.listeners": // that of clients is the first
+			case "advertised.listeners": // the listener for clients comes first
 				first, _, _ := strings.Cut(p.Value, ",")
 				n.Port, _ = strconv.Atoi(first[strings.LastIndexByte(first, ':')+1:])
-			case "controller.quorum.voters": // a later node knows of more
+			case "controller.quorum.voters": // nodes that were added later list more voters
 				for _, voter := range splitList(p.Value) {
 					id, _, _ := strings.Cut(voter, "@")
 					voters[id] = voter
@@ -283,7 +284,7 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 		nodes = append(nodes, n)
 	}
 	slices.SortFunc(nodes, func(a, b plannedNode) int { return int(a.ID) - int(b.ID) })
-	for i := range nodes { // those that were removed from the cluster have no files here
+	for i := range nodes { // voters that were removed from the cluster have no files here, so they are left out
 		if voter := voters[number(nodes[i].ID)]; voter != "" {
 			nodes[i].Votes = true
 			w.voters = append(w.voters, voter)
@@ -327,7 +328,7 @@ func (w *planWriter) steps() planSteps {
 		"rm -r barnabas-files",
 		"sudo -u barnabas barnabas doctor " + configDir + "/" + nodeFile + " &&",
 		"sudo systemctl enable barnabas &&",
-		"sudo systemctl restart --no-block barnabas", // the first node would wait for the others
+		"sudo systemctl restart --no-block barnabas", // without --no-block, the first node would wait for the others
 	}}
 	for _, n := range nodes {
 		host := n.Host
@@ -350,7 +351,7 @@ func (w *planWriter) steps() planSteps {
 	return s
 }
 
-// show tells what was written and what to do next.
+// show prints which files were written and what to do next.
 func (w *planWriter) show(e *env) error {
 	steps := w.steps()
 	if w.size == 2 {

@@ -25,10 +25,10 @@ func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 // progressInterval is the time between two lines about the progress of copies.
 const progressInterval = 10 * time.Second
 
-// progress estimates when copies end, from how fast the bytes that are left have become fewer.
+// progress estimates when the copying will finish, from the rate at which the remaining bytes decrease.
 type progress struct {
 	began, last time.Time
-	firstLeft   int64 // bytes, at began
+	firstLeft   int64 // bytes remaining at the first call of line
 }
 
 // isDue reports whether it is time to call line.
@@ -49,7 +49,8 @@ func (p *progress) line(now time.Time, partitions int, left int64) string {
 	return fmt.Sprintf("%s, %s a second, about %v to go", text, size(int64(rate)), time.Duration(seconds+1)*time.Second)
 }
 
-// bytesLeft returns how much the new replicas of partitions lack of the largest one, as far as the brokers tell.
+// bytesLeft returns how many bytes the out-of-sync replicas of the partitions must still copy to reach the size of the
+// largest replica. It relies on the sizes that the brokers report.
 func (a *admin) bytesLeft(ctx context.Context, partitions []*clusterPartition) (left int64, err error) {
 	replicas, _, err := a.sizesByBroker(ctx)
 	for _, p := range partitions {

@@ -70,7 +70,8 @@ func (o *reassignOptions) check(topics []string) error {
 	return nil
 }
 
-// task returns the task that the options describe. It waits for the partitions that they name, also if an earlier call reassigned them.
+// task returns the task that the options describe. The task waits for the named partitions, even if an earlier run of the
+// command started their reassignment.
 func (o *reassignOptions) task(stdin io.Reader, topics []string) (replicaTask, error) {
 	plan, err := o.planner(stdin, topics)
 	named := map[partitionName]bool{}
@@ -144,7 +145,8 @@ func (s *clusterState) partitionsOf(moves []replicaMove) (chosen []*clusterParti
 	return chosen
 }
 
-// place plans a number of replicas, 0 for as many as there are, on some brokers, nil for all.
+// place plans the moves that give each chosen partition the requested number of replicas; 0 keeps the current number. If the
+// list of brokers is not empty, the replicas may be placed on those brokers only.
 func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []int32) ([]replicaMove, error) {
 	excluded := s.Drained
 	if len(only) > 0 {
@@ -225,7 +227,8 @@ func cancelled(chosen []*clusterPartition) []replicaMove {
 	return moves
 }
 
-// partitionsNamed finds TOPIC and TOPIC:0,3; all partitions for none.
+// partitionsNamed returns the partitions named by arguments of the form TOPIC or TOPIC:0,3. Without arguments it returns all
+// partitions.
 func (s *clusterState) partitionsNamed(specs []string) ([]*clusterPartition, error) {
 	there := map[string][]*clusterPartition{}
 	var all []*clusterPartition
@@ -318,7 +321,7 @@ From then on drained brokers get no new replicas, until a command names them or 
 			}
 			return m.run(e, replicaTask{
 				plan: func(s *clusterState) ([]replicaMove, error) { return s.drain(ids) },
-				// Until the last copy is made, the replica on such a broker may be the only one.
+				// Until the last copy is complete, the replica on a draining broker may be the only one.
 				pending: func(p *clusterPartition) bool { return intersects(p.Replicas, ids) || intersects(p.Origin, ids) },
 				drains:  ids,
 			})

@@ -33,7 +33,7 @@ the one with the highest term, then the highest entry. On all others run it with
 			}
 			err := owner.Become(dir)
 			if errors.Is(err, fs.ErrNotExist) {
-				err = nil // OpenStopped says what is missing
+				err = nil // OpenStopped reports what is missing
 			}
 			var store *raftstore.Stopped
 			if err == nil {
@@ -65,7 +65,7 @@ the one with the highest term, then the highest entry. On all others run it with
 	}
 }
 
-// recovery describes the metadata that a stopped node has, and the cluster that would go on with it.
+// recovery describes the metadata on a stopped node, and the cluster that recovering from this metadata would produce.
 type recovery struct {
 	Node      int32      `json:"node"`
 	ClusterID string     `json:"clusterId"`
@@ -74,8 +74,8 @@ type recovery struct {
 	Newest    *time.Time `json:"newest,omitempty"` // when the newest entry was made
 	Voters    []int32    `json:"voters"`
 	Topics    int        `json:"topics"`
-	// Leads counts the partitions that this node can lead at once, Waiting those that need one of
-	// the brokers in WaitFor.
+	// Leads counts the partitions that this node can lead immediately. Waiting counts the partitions that need one of the
+	// brokers in WaitFor.
 	Leads   int     `json:"leads"`
 	Waiting int     `json:"waiting"`
 	WaitFor []int32 `json:"waitFor"`

@@ -25,7 +25,7 @@ type removePlan struct {
 
 	directory [16]byte // of the voter
 	address   string   // of the broker
-	drained   bool     // the cluster gives it nothing new
+	drained   bool     // it is on the cluster's list of drained brokers
 }
 
 // remove plans the removal of a node, which must have been drained and stopped.
@@ -43,7 +43,7 @@ func (s *clusterState) remove(id int32) (removePlan, error) {
 	}
 	b := s.broker(id)
 	plan.drained = slices.Contains(s.Drained, id)
-	if b == nil && !plan.Votes && !plan.drained { // with metadata in ZooKeeper a broker that is stopped is known by its replicas alone
+	if b == nil && !plan.Votes && !plan.drained { // with ZooKeeper, a stopped broker appears only in the replica lists of partitions
 		return plan, s.unknownBroker(id)
 	}
 	if b != nil {
@@ -92,7 +92,8 @@ func clusterRemoveCommand() *command {
 	}
 }
 
-// removeNode shows what has to be done to remove a node, and does it if execute is set. It waits for a node that runs.
+// removeNode shows what has to be done to remove a node, and does it if execute is set. If the node is still running,
+// removeNode waits a limited time for it to stop.
 func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 	var running error // why the last attempt has removed nothing
 	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
@@ -136,7 +137,8 @@ func (p *removePlan) writeTo(w io.Writer) error {
 	return nil
 }
 
-// answers reports whether a broker answers although the controller does not let it serve, as one that starts.
+// answers reports whether the broker at address responds to requests. A fenced broker may still respond, for example while
+// it starts.
 func (a *admin) answers(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
@@ -159,7 +161,8 @@ func (a *admin) remove(ctx context.Context, p *removePlan) error {
 		if err != nil {
 			return failed(err, "cannot take the vote of node %d", p.Broker)
 		}
-		// A node can stop to be a broker and stay a controller. Only the leader of the quorum knows for certain that it runs.
+		// A node can stop being a broker and remain a controller. Only the quorum leader knows for certain that the
+		// controller is running, and it then rejects the request.
 		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
 		if resp.ErrorCode != kerr.VoterNotFound.Code && !p.KeepsVote {
 			if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot take the vote of node %d", p.Broker); err != nil {
@@ -181,7 +184,7 @@ func (a *admin) remove(ctx context.Context, p *removePlan) error {
 			return err
 		}
 	}
-	if !p.Registered && p.drained { // for a registered broker, the cluster does this itself
+	if !p.Registered && p.drained { // when a broker is unregistered, the cluster takes it off the drained list itself
 		if _, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpSubtract, []int32{p.Broker}); err != nil {
 			return err
 		}

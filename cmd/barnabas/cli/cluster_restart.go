@@ -32,9 +32,9 @@ func (s *clusterState) restart(id int32) restartVerdict {
 	return v
 }
 
-// restartPartitions checks the partitions that have an in-sync replica on the broker. A partition
-// is fine if enough other replicas are in sync. Otherwise it is a reason to wait if some of the
-// others can still catch up, and a consequence of any restart if not.
+// restartPartitions checks the partitions that have an in-sync replica on the broker. A partition is fine if enough other
+// replicas are in sync. If not, and other replicas can still catch up, the partition is a reason to wait. If no replica is
+// left to catch up, waiting does not help, and the partition is only reported as affected by the restart.
 func (s *clusterState) restartPartitions(v *restartVerdict) {
 	var behind, unwritable, offline examples
 	for i := range s.Partitions {
@@ -42,7 +42,7 @@ func (s *clusterState) restartPartitions(v *restartVerdict) {
 		if !slices.Contains(p.ISR, v.Broker) {
 			continue
 		}
-		left := 0 // in sync without the broker
+		left := 0 // live in-sync replicas on other brokers
 		for _, id := range p.ISR {
 			if id != v.Broker && s.isLive(id) {
 				left++
@@ -73,7 +73,7 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 		v.Reasons = append(v.Reasons, "nobody leads the metadata quorum")
 		return
 	}
-	votes, left := false, 0 // votes: its vote counts now
+	votes, left := false, 0 // votes is true if the broker is an in-sync voter
 	for _, voter := range s.Quorum.Voters {
 		if voter.ID == v.Broker {
 			votes = voter.InSync
@@ -91,7 +91,7 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 	}
 }
 
-// examples are partitions that have something in common.
+// examples counts the partitions that share a problem, and keeps the first one to name in a message.
 type examples struct {
 	count int
 	first *clusterPartition
@@ -114,7 +114,7 @@ func (x *examples) appendTo(lines []string, what string) []string {
 	return append(lines, fmt.Sprintf("%s: %s-%d and %d more", what, x.first.Topic, x.first.Partition, x.count-1))
 }
 
-// watchInterval is how often commands that wait look again.
+// watchInterval is the polling interval of commands that wait.
 const watchInterval = 500 * time.Millisecond
 
 func clusterCanRestartCommand() *command {

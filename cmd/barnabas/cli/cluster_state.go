@@ -18,19 +18,20 @@ type clusterState struct {
 	Partitions []clusterPartition
 	Quorum     *clusterQuorum // nil if there is none: metadata in ZooKeeper
 	Drained    []int32        // brokers that get replicas only where a command names them
-	// DrainedKnown is false if this user may not know which these are.
+	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
+	// authorized.
 	DrainedKnown bool
 	Thin         []string // sentences about internal topics with too few replicas; see findThin
 
-	index map[partitionName]int // in Partitions
+	index map[partitionName]int // position of each partition in Partitions
 }
 
 // clusterBroker is a broker as an operator sees it.
 type clusterBroker struct {
 	ID      int32
 	Rack    string
-	Address string // "" for one that is known by its replicas alone
-	Live    bool   // the controller lets it serve, and it answers
+	Address string // "" if the broker appears only in replica lists
+	Live    bool   // it is not fenced, and it answers requests
 }
 
 // clusterPartition is a partition with what the planning of replicas needs.
@@ -38,10 +39,10 @@ type clusterPartition struct {
 	Topic     string
 	Partition int32
 	Leader    int32   // -1: none
-	Replicas  []int32 // while it is being reassigned: those that it will have
+	Replicas  []int32 // during a reassignment, the target replicas
 	ISR       []int32
 	Moving    bool    // it is being reassigned
-	Origin    []int32 // then: the replicas that it had
+	Origin    []int32 // during a reassignment, the original replicas
 	Offline   bool    // its leader has no log for it; see findOffline
 	MinISR    int     // min.insync.replicas, or the number of replicas if that is less
 	Size      int64   // bytes of its largest replica; 0 before setSizes
@@ -226,7 +227,7 @@ func (a *admin) partitions(ctx context.Context, newest kmsg.Requestor) (clusterI
 	return clusterID, all, nil
 }
 
-// without returns what is in ids and not in out.
+// without returns the elements of the first list that are not in the second.
 func without(ids, out []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(out, id) })
 }
@@ -236,7 +237,7 @@ type partitionName struct {
 	partition int32
 }
 
-// ongoing has the replicas of a partition that is being reassigned: those before and those after.
+// ongoing holds the original and the target replicas of a partition that is being reassigned.
 type ongoing struct{ origin, target []int32 }
 
 // reassignments returns the partitions that are being reassigned.

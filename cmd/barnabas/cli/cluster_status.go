@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// brokerStatus is a broker in the answer of status.
+// brokerStatus is a broker in the output of cluster status.
 type brokerStatus struct {
 	ID       int32  `json:"id"`
 	Address  string `json:"address,omitempty"`
@@ -21,7 +21,7 @@ type brokerStatus struct {
 	Drained  bool   `json:"drained,omitempty"` // it gets replicas only where a command names it
 }
 
-// clusterStatus is the answer of status.
+// clusterStatus is the output of cluster status.
 type clusterStatus struct {
 	ClusterID       string         `json:"clusterId"`
 	Healthy         bool           `json:"healthy"`
@@ -32,10 +32,10 @@ type clusterStatus struct {
 	UnderReplicated int            `json:"underReplicated"`
 	Moving          int            `json:"moving"`
 	Brokers         []brokerStatus `json:"brokers"`
-	// Controllers are voters that are no brokers.
+	// Controllers are the voters that are not brokers.
 	Controllers []brokerStatus `json:"controllers,omitempty"`
 
-	lasting int // how many of Problems do not pass by waiting
+	lasting int // number of Problems that waiting will not resolve
 }
 
 // status sums up a cluster.

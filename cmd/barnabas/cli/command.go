@@ -11,7 +11,7 @@ type command struct {
 	name     string
 	args     string // its positional arguments, as help shows them
 	summary  string
-	detail   string // more for its own help, if there is more to say
+	detail   string // extra text for the command's help; may be empty
 	minArgs  int
 	maxArgs  int      // -1: any number
 	complete []string // what each positional argument is: "topic", "group", or words split by "|"; the last repeats
@@ -23,11 +23,11 @@ type command struct {
 var (
 	errHelp        = errors.New("help")
 	errSilentUsage = errors.New("usage") // already explained
-	errFound       = errors.New("found") // what speaks for exit code 4, already shown
+	errFound       = errors.New("found") // causes exit code 4; the findings have already been printed
 	errShown       = errors.New("shown") // an error that has been printed
 )
 
-// usageError is a command line that makes no sense.
+// usageError reports an invalid command line.
 type usageError struct{ path, message string }
 
 func (e *usageError) Error() string { return e.message }

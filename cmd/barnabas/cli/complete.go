@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// completeCommand is what the shells' scripts call: its arguments are the words after
-// the program's name, the last being the one to complete. It answers one candidate a line.
+// completeCommand is the command that the shell completion scripts call. Its arguments are the words after the program's
+// name, and the last of them is the word to complete. It prints one candidate per line.
 const completeCommand = "__complete"
 
 // completionWait bounds how long a shell hangs on a cluster that does not answer.
@@ -63,7 +63,7 @@ compdef _barnabas barnabas
 const fishCompletion = `complete -c barnabas -f -a '(barnabas __complete (commandline -opc)[2..-1] (commandline -ct) 2>/dev/null)'
 `
 
-// complete prints what the last word may become.
+// complete prints the possible completions of the last word.
 func (e *env) complete(words []string) {
 	if len(words) == 0 {
 		words = []string{""}

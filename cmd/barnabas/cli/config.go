@@ -200,7 +200,7 @@ func sourceText(source string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(source, "_CONFIG"), "_", " "))
 }
 
-// describeConfigs asks for settings and makes an error of any that cannot be read.
+// describeConfigs sends a DescribeConfigs request and returns an error if any resource cannot be read.
 func (a *admin) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) ([]kmsg.DescribeConfigsResponseResource, error) {
 	var resources []kmsg.DescribeConfigsResponseResource
 	for _, shard := range a.raw.RequestSharded(ctx, req) {
@@ -248,7 +248,7 @@ func configChanges(set, del []string) ([]configChange, error) {
 	return changes, nil
 }
 
-// alterConfigs applies the changes to each resource and returns those that took them.
+// alterConfigs applies the changes to each resource and returns the names of the resources that accepted them.
 func (a *admin) alterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, changes []configChange, validateOnly bool) (altered []string, err error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = validateOnly

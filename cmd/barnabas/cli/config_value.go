@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// unitDetail tells of the units in the help of commands that change settings.
+// unitDetail is the help text about units, for the commands that change settings.
 const unitDetail = `
 Durations and sizes may have units: retention.ms=7d, segment.ms=1h30m, segment.bytes=100MB (1 MB is 1024 × 1024 bytes).`
 
@@ -20,8 +20,8 @@ var configUnits = []struct {
 	{".hours", "hours", time.Hour}, {".bytes", "bytes", 0},
 }
 
-// configNumber turns a duration such as 1h or a size such as 10MB into the number that the
-// setting is written in. Any other value stays as it is; the broker judges it.
+// configNumber converts a duration such as 1h or a size such as 10MB to a number in the unit of the setting. Any other value
+// is returned unchanged, for the broker to validate.
 func configNumber(key, value string) (string, error) {
 	for _, u := range configUnits {
 		if !strings.HasSuffix(key, u.suffix) {
@@ -61,8 +61,7 @@ func withoutUnits(args []string) ([]string, error) {
 	return out, nil
 }
 
-// parseDuration reads Go's durations, and days and weeks before them: 7d, 1d12h, 2w. It needs a
-// unit.
+// parseDuration parses a Go duration, optionally preceded by weeks and days: 7d, 1d12h, 2w. A unit is required.
 func parseDuration(s string) (total time.Duration, ok bool) {
 	for _, long := range []struct {
 		letter string
@@ -110,7 +109,7 @@ func parseSize(s string) (int64, bool) {
 	return int64(n), true
 }
 
-// readable adds to the number of a setting what it means to a person: 604800000 (7d).
+// readable appends a human-readable form to the numeric value of a setting: 604800000 (7d).
 func readable(key, value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n <= 0 {

@@ -23,17 +23,17 @@ type consumeOptions struct {
 	partitions    []int32
 	group         string
 	fromBeginning bool
-	offset        *int64 // negative: so many from the end; nil: not given
+	offset        *int64 // if negative, counts back from the end; nil if not given
 	since         string
 	tail          int64 // -1: off
 	max           int64 // -1: no limit
-	exit          bool  // at the end
+	exit          bool  // stop at the end of the partitions
 	wait          time.Duration
 	readCommitted bool
 }
 
-// endedWait is how long no record must have come before a reader looks whether it is at the end. Its
-// position does not always tell: the last offsets may have no records that a client gets.
+// endedWait is how long a consumer waits without receiving a record before it checks whether it has reached the end. Its
+// position alone does not always show that, because the last offsets may hold no records that a client receives.
 const endedWait = time.Second
 
 func consumeCommand() *command {
@@ -134,13 +134,14 @@ type consumer struct {
 	write func([]byte, *kgo.Record) ([]byte, error)
 	out   *bufio.Writer
 
-	// ends has what is left of each partition that is not read to its end yet, with --exit outside a group.
+	// ends holds the unread range of each partition that has not been read to its end. It is used only with --exit and
+	// without a group.
 	ends     map[partitionKey]*remainder
 	assigned atomic.Bool // the group has given us partitions
-	left     time.Time   // when the group was lost or could not be joined last; zero: never
-	leftErr  error       // why
+	left     time.Time   // when the consumer last lost its group membership or failed to join; zero if never
+	leftErr  error       // the most recent error of the group session
 	read     int64
-	unread   []error // why partitions are not read
+	unread   []error // errors of the partitions that cannot be read
 }
 
 // consume prints records until a condition to stop holds, and returns how many it printed.
@@ -252,7 +253,7 @@ func orUnknown(ok bool) error {
 	return kerr.UnknownTopicOrPartition
 }
 
-// startOffsets resolves the place to start to one offset per partition.
+// startOffsets resolves the requested start position to one offset per partition.
 func (c *consumer) startOffsets(ctx context.Context, a *admin) (kadm.ListedOffsets, error) {
 	o := c.o
 	switch {
@@ -319,7 +320,7 @@ func (c *consumer) poll() error {
 		fetches := c.cl.PollRecords(ctx, most)
 		cancel()
 		if c.e.ctx.Err() != nil {
-			return nil // Ctrl-C is how a reader without an end is stopped
+			return nil // Ctrl-C is the normal way to stop a consumer that has no end condition
 		}
 		for _, f := range fetches.Errors() {
 			if errors.Is(f.Err, context.DeadlineExceeded) {
@@ -356,7 +357,7 @@ func (c *consumer) poll() error {
 		case o.group != "" && !c.assigned.Load() && o.exit && !c.left.IsZero() && time.Since(c.left) > c.e.timeout:
 			return failed(c.leftErr, "cannot read as a member of group %s", o.group)
 		case o.group != "" && !c.assigned.Load() && o.wait == 0:
-			lastCame, asked = time.Now(), time.Now() // the group is still gathering
+			lastCame, asked = time.Now(), time.Now() // the group is still rebalancing
 		case idle > 0 && time.Since(asked) >= idle:
 			if len(c.ends) > 0 && o.wait == 0 {
 				if c.skipEmpty() {
@@ -406,7 +407,7 @@ func fetchPlace(f kgo.FetchError) string {
 	return fmt.Sprintf("%s-%d", f.Topic, f.Partition)
 }
 
-// idleLimit is how long nothing may come before reading ends; 0 for ever.
+// idleLimit returns how long poll waits without receiving a record before it considers stopping; 0 means forever.
 func (c *consumer) idleLimit() time.Duration {
 	if c.o.wait > 0 {
 		return c.o.wait

@@ -12,10 +12,10 @@ import (
 type remainder struct {
 	topicID   [16]byte
 	next, end int64 // offsets
-	err       error // why the last look at it has failed, or nil
+	err       error // error of the last fetch by skipEmpty, or nil
 }
 
-// advance notes that a partition has nothing more to read before an offset. It reports whether that is new.
+// advance records that a partition has nothing more to read before offset. It reports whether the position moved forward.
 func (c *consumer) advance(key partitionKey, offset int64) bool {
 	left := c.ends[key]
 	if left == nil || offset <= left.next {
@@ -27,9 +27,9 @@ func (c *consumer) advance(key partitionKey, offset int64) bool {
 	return true
 }
 
-// skipEmpty asks the leaders what the remainders have, and skips offsets without records for this reader: those that
-// compaction has removed, and those of aborted transactions. It reports whether there were any. That no records come
-// does not tell: the client library hides errors of leaders, and the waits for a quota.
+// skipEmpty fetches the unread ranges directly from the leaders and skips the offsets that hold no records for this
+// consumer: offsets removed by compaction and offsets of aborted transactions. It reports whether it skipped any. An empty
+// poll does not prove that such a range is empty, because the client library hides leader errors and quota throttling.
 func (c *consumer) skipEmpty() (skipped bool) {
 	ctx, cancel := context.WithTimeout(c.e.ctx, c.e.timeout)
 	defer cancel()
@@ -60,7 +60,7 @@ func (c *consumer) skipEmptyAt(ctx context.Context, leader int32, keys []partiti
 	if c.o.readCommitted {
 		req.IsolationLevel, options.IsolationLevel = 1, kgo.ReadCommitted()
 	}
-	names := map[[16]byte]string{} // newer answers have only the id
+	names := map[[16]byte]string{} // from v13 on, responses have only the topic id
 	for _, key := range keys {
 		left := c.ends[key]
 		t, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
@@ -73,7 +73,7 @@ func (c *consumer) skipEmptyAt(ctx context.Context, leader int32, keys []partiti
 		return false
 	}
 	var empty []partitionKey
-	isFull := resp.ThrottleMillis > 0 // then an empty partition may have records nevertheless
+	isFull := resp.ThrottleMillis > 0 // if true, a partition that returned no data may still have records
 	for _, t := range resp.Topics {
 		if resp.Version >= 13 {
 			t.Topic = names[t.TopicID]
@@ -89,7 +89,8 @@ func (c *consumer) skipEmptyAt(ctx context.Context, leader int32, keys []partiti
 				continue
 			}
 			if len(p.RecordBatches) == 0 {
-				if p.HighWatermark >= left.end && (!c.o.readCommitted || resp.Version < 4 || p.LastStableOffset >= left.end) { // a new leader may not know yet
+				// Check the offsets too, because a new leader's high watermark may still be behind.
+				if p.HighWatermark >= left.end && (!c.o.readCommitted || resp.Version < 4 || p.LastStableOffset >= left.end) {
 					empty = append(empty, key)
 				}
 				continue

@@ -25,7 +25,7 @@ type copying struct {
 	from, to         *env
 	source, target   *admin
 	since            string
-	max              int64 // of each partition, the newest; -1: all
+	max              int64 // copy at most this many of the newest records per partition; -1: all
 	masks            *masks
 	groups, appendTo bool
 	replicas         int16 // of new topics; -1: the cluster's default
@@ -119,7 +119,7 @@ func (c *copying) run(patterns []string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range names { // all are looked at before anything is written
+	for _, name := range names { // check all topics before writing anything
 		if err := c.mayWrite(ctx, all.Topics[name], there.Topics[name]); err != nil {
 			return err
 		}
@@ -149,7 +149,8 @@ func (c *copying) run(patterns []string) error {
 	return errors.Join(c.from.show(rows, t.writeTo), problem)
 }
 
-// chooseTopics returns the topics that names and patterns stand for. Internal topics are the clusters' own.
+// chooseTopics returns the topics that match the names and patterns. It leaves out internal topics, because each cluster
+// manages its own.
 func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 	var names []string
 	for _, pattern := range patterns {
@@ -175,7 +176,7 @@ func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 	return names, nil
 }
 
-// mayWrite returns an error if a topic cannot have a copy in the target.
+// mayWrite returns an error if the topic cannot be copied to the target cluster.
 func (c *copying) mayWrite(ctx context.Context, t, there kadm.TopicDetail) error {
 	if there.Topic == "" {
 		return nil
@@ -230,8 +231,9 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 	return row, err
 }
 
-// write writes the records that read sends to a topic of the target, and notes in followers which offsets they get there.
-// It returns, for each partition, the first offset that has none of these records. ctx bounds the requests before the first record.
+// write calls read and produces each record that it sends to a topic of the target cluster. It stores in followers the
+// target offset that corresponds to each group position. For each partition, it returns the first offset that does not hold
+// one of these records. ctx applies only to the requests made before the first record.
 func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) (own map[int32]int64, err error) {
 	batch, err := c.batchBytes(ctx, topic)
 	if err != nil {
@@ -245,7 +247,7 @@ func (c *copying) write(ctx context.Context, topic string, followers positions, 
 	defer producer.Close()
 	own = map[int32]int64{}
 	var mu sync.Mutex
-	var refused error // the first
+	var refused error // the first produce error
 	refusal := func() error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -308,7 +310,7 @@ func (a *admin) topicSettings(ctx context.Context, topic string) ([]kmsg.Describ
 	return resources[0].Configs, nil
 }
 
-// batchBytes returns how large a batch the target's topic takes.
+// batchBytes returns the size of the largest batch that the topic in the target cluster accepts.
 func (c *copying) batchBytes(ctx context.Context, topic string) (int32, error) {
 	const most = 100 << 20 // what the client library can send
 	for try := 0; ; try++ {
@@ -328,7 +330,7 @@ func (c *copying) batchBytes(ctx context.Context, topic string) (int32, error) {
 	}
 }
 
-// position is where a group goes on in a partition.
+// position is the offset at which a group resumes reading a partition.
 type position struct {
 	group     string
 	partition int32
@@ -336,10 +338,11 @@ type position struct {
 	to        int64 // in the copy; -1: not known yet
 }
 
-// positions are those of all groups in a topic, in the order of their offsets in the source.
+// positions holds the positions of all groups in one topic.
 type positions []*position
 
-// upTo returns the positions to which a record of the source is the next one.
+// upTo returns the positions whose next record is the source record at offset. It marks them, so that each position is
+// returned only once.
 func (all positions) upTo(partition int32, offset int64) (found positions) {
 	for _, p := range all {
 		if p.partition == partition && p.at >= 0 && p.at <= offset {
@@ -369,7 +372,7 @@ func (c *copying) committed(ctx context.Context, topic string) (all positions, e
 	return all, nil
 }
 
-// commit commits the positions in the copy. Groups that had read everything go on at its end.
+// commit commits the positions in the target cluster. A group that had read everything resumes at the end of the copy.
 func (c *copying) commit(topic string, all positions) (groups int, err error) {
 	ctx, cancel := context.WithTimeout(c.to.ctx, c.to.timeout)
 	defer cancel()

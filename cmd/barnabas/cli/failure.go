@@ -47,8 +47,8 @@ func failed(err error, format string, args ...any) error {
 	return &failure{what: fmt.Sprintf(format, args...), err: err}
 }
 
-// refused is failed for an error code of an answer, with the broker's message if it sent
-// one. It returns nil for code 0.
+// refused is like failed, but takes the error code of a response and the broker's message, if there is one. It returns nil
+// for code 0.
 func refused(code int16, message *string, format string, args ...any) error {
 	if code == 0 {
 		return nil
@@ -124,8 +124,8 @@ func (e *env) reason(err error) (why, do string) {
 	return err.Error(), ""
 }
 
-// mismatch asks the broker which protocol it expects. If the client used another one, it returns
-// a text about that, otherwise the given text.
+// mismatch probes which security protocol the broker expects. If the client used a different one, mismatch returns advice
+// that says so. If not, it returns its argument.
 func (e *env) mismatch(otherwise string) string {
 	c, err := e.client()
 	servers := splitList(e.bootstrap)
@@ -147,7 +147,7 @@ func (e *env) mismatch(otherwise string) string {
 	return servers[0] + " " + r.String() + "; this client came with security.protocol=" + want + ". --command-config names a file of client properties."
 }
 
-// wording explains an error code whose own description is about the protocol.
+// wording describes an error code for users. It replaces the standard description where that speaks in protocol terms.
 func wording(code *kerr.Error) string {
 	switch code.Code {
 	case kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicID.Code:

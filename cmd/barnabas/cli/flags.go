@@ -47,8 +47,8 @@ func (f *flagSet) add(name string, short byte, value, usage string, set func(str
 // completes sets how the shell completes the value of the flag added last; see command.complete.
 func (f *flagSet) completes(what string) { f.flags[len(f.flags)-1].complete = what }
 
-// notEmpty makes the flag added last refuse an empty value, such as a shell variable that is not set. It is for flags
-// without which a command changes more, or gives more away.
+// notEmpty makes the most recently added flag reject an empty value, such as an unset shell variable. Use it for flags that
+// restrict a command, where an empty value would make the command change or disclose more than intended.
 func (f *flagSet) notEmpty() {
 	d := &f.flags[len(f.flags)-1]
 	set := d.set

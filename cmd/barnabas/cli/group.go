@@ -61,8 +61,8 @@ type listedGroup struct {
 	coordinator int32
 }
 
-// listGroups lists the groups of all coordinators by name, with an error for each broker that does not answer. No states
-// and no types are all.
+// listGroups lists the groups of all coordinators, sorted by name, with an error for each broker that does not answer. An
+// empty list of states or types matches all groups.
 func (a *admin) listGroups(ctx context.Context, states, types []string) (listed []listedGroup, errs []error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
@@ -165,7 +165,8 @@ func groupDeleteOffsetsCommand() *command {
 	}
 }
 
-// partitionsOf reads TOPIC and TOPIC:0,3 arguments; all partitions where none are named.
+// partitionsOf resolves arguments of the form TOPIC or TOPIC:0,3. A topic without a partition list stands for all its
+// partitions.
 func (a *admin) partitionsOf(ctx context.Context, specs []string) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	var names []string

@@ -88,7 +88,7 @@ func groupOffsetsCommand() *command {
 				for _, group := range groups {
 					offsets, err := a.groupOffsets(ctx, group, nil)
 					if err == nil && len(offsets) == 0 {
-						_, err = a.describeGroups(ctx, []string{group}) // there may be no such group
+						_, err = a.describeGroups(ctx, []string{group}) // fails if the group does not exist
 					}
 					if err != nil {
 						errs = append(errs, err)
@@ -105,7 +105,7 @@ func groupOffsetsCommand() *command {
 				}
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
 				if len(missing) > 0 && len(errs) == 0 {
-					_, err := a.topics(ctx, missing...) // nor may there be such topics
+					_, err := a.topics(ctx, missing...) // fails if one of the topics does not exist
 					errs = append(errs, err)
 				}
 				if err := errors.Join(errs...); len(rows) == 0 && err != nil {
@@ -140,7 +140,7 @@ func (a *admin) describeGroup(ctx context.Context, name string, classic kadm.Des
 		Coordinator: brokerText(classic.Coordinator), Members: []memberDescription{}}
 	switch {
 	case errors.Is(classic.Err, kerr.GroupIDNotFound):
-		// A group of the newer protocol answers only to its own request.
+		// A group that uses the newer consumer protocol can only be described with ConsumerGroupDescribe.
 		if err := a.describeConsumerGroup(ctx, &d, name, classic.Err); err != nil {
 			return d, err
 		}

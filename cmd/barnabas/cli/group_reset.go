@@ -17,19 +17,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// resetPlan describes the new offsets. One of the ways to choose them is set, by a flag.
+// resetPlan describes how to choose the new offsets. Each method has a flag, and only one method may be set.
 type resetPlan struct {
 	earliest, latest, current bool
 	offset, shift             *int64
 	datetime, duration        string
 	file                      string
 
-	time      time.Time // of datetime or duration
-	group     string    // whose lines of the file count, if it has several groups
+	time      time.Time // parsed from datetime or duration
+	group     string    // if the file has several groups, only the lines of this group are used
 	hasGroups bool      // the file has several groups
 }
 
-// ways counts the ways that are set.
+// ways returns how many methods of choosing offsets are set.
 func (p *resetPlan) ways() int {
 	return bools(p.earliest, p.latest, p.current, p.offset != nil, p.shift != nil, p.datetime != "", p.duration != "", p.file != "")
 }
@@ -185,7 +185,7 @@ func (a *admin) commitMoves(ctx context.Context, group string, moves []resetOffs
 	return errors.Join(errs...)
 }
 
-// planReset decides the new offset of each partition, held between the ends of its log.
+// planReset computes the new offset of each partition, clamped to the start and end offsets of its log.
 func (e *env) planReset(ctx context.Context, a *admin, committed kadm.OffsetResponses, topics []string, plan resetPlan) ([]resetOffset, error) {
 	set := kadm.TopicsSet{}
 	var fromFile map[string]map[int32]int64
@@ -283,8 +283,9 @@ func listedOffset(listed kadm.ListedOffsets, topic string, partition int32) (int
 	return o.Offset, o.Err
 }
 
-// readPlan reads lines of topic,partition,offset, Kafka's CSV, with the group in front if there are several, or what a dry run wrote as
-// JSON. The file - is standard input.
+// readPlan reads a file of new offsets. The file is either the JSON output of a dry run, or Kafka's CSV: lines of
+// topic,partition,offset, with the group as an extra first column if there are several groups. The name - means standard
+// input.
 func readPlan(of *resetPlan, stdin io.Reader) (map[string]map[int32]int64, error) {
 	in, name := stdin, of.file
 	if name != "-" {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kafkaEntity is a type of thing with settings, as kafka-configs names it.
+// kafkaEntity is a type of resource that has settings, with the name that kafka-configs uses for it.
 type kafkaEntity struct {
 	plural string
 	kind   kmsg.ConfigResourceType
@@ -186,7 +186,8 @@ func (e *env) kafkaAlterConfigs(ctx context.Context, a *admin, k kafkaEntity, na
 	return nil
 }
 
-// kafkaDescribeConfigs shows one entity, or all of its type: for brokers their default too.
+// kafkaDescribeConfigs describes one entity or, if none is named, all entities of the type. For brokers, that includes the
+// cluster-wide default.
 func (e *env) kafkaDescribeConfigs(ctx context.Context, a *admin, k kafkaEntity, name string, isDefault, all bool) error {
 	names := []string{name}
 	if name == "" && !isDefault {

@@ -23,8 +23,8 @@ func properties(list []string) (map[string]string, error) {
 	return m, nil
 }
 
-// toolProperties returns the properties in a tool's configuration file and on its command line.
-// It also adds those on the command line that are about the connection to e.properties.
+// toolProperties returns the properties from a tool's configuration file and its command line. Command-line properties that
+// configure the connection are also added to e.properties.
 func (e *env) toolProperties(pairs []string) (map[string]string, error) {
 	m := map[string]string{}
 	if e.commandConfig != "" {
@@ -66,7 +66,7 @@ func runKafkaConsoleProducer(e *env, args []string) error {
 		f.string(&ignored, name, 0, "VALUE", "accepted, has no effect")
 	}
 	f.string(&o.codec, "compression-codec", 0, "CODEC", "none, gzip, snappy, lz4 or zstd")
-	// Alone, --compression-codec means gzip.
+	// --compression-codec without a value means gzip.
 	for i, arg := range args {
 		if arg == "--compression-codec" && (i+1 == len(args) || strings.HasPrefix(args[i+1], "--")) {
 			args = append(append(append([]string{}, args[:i]...), "--compression-codec=gzip"), args[i+1:]...)
@@ -173,7 +173,7 @@ func runKafkaConsoleConsumer(e *env, args []string) error {
 	}
 	n, err := e.consume(o, consoleFormat(formatter))
 	if incomplete, ok := err.(*incompleteError); ok && incomplete != nil {
-		err = nil // Kafka's consumer does not mind
+		err = nil // Kafka's console consumer does not treat a timeout as an error
 	}
 	if err == nil {
 		fmt.Fprintf(e.stderr, "Processed a total of %d messages\n", n)

@@ -117,11 +117,11 @@ type consumerPerf struct {
 
 	mu              sync.Mutex
 	partitions      int           // how many are assigned to this member
-	without         time.Time     // since when it has had none
-	joining, window time.Duration // how long it had none: in total, and since the last report
+	without         time.Time     // start of the current period without partitions
+	joining, window time.Duration // time spent without partitions: in total, and since the last report
 }
 
-// assigned notes that the group has given us partitions, or taken some.
+// assigned records that the group has assigned n partitions to this member, or revoked some if n is negative.
 func (p *consumerPerf) assigned(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,13 +137,13 @@ func (p *consumerPerf) assigned(n int) {
 	}
 }
 
-// perfPoint is how much was read until a time.
+// perfPoint holds the number of records and bytes read up to a point in time.
 type perfPoint struct {
 	at          time.Time
 	read, bytes int64
 }
 
-// figures are the columns from data.consumed.in.MB on, of what was read between two points.
+// figures formats the report columns, starting with data.consumed.in.MB, for the interval between two points.
 func figures(from, to perfPoint, joining time.Duration) string {
 	const mb = 1 << 20
 	seconds := float64(max(to.at.Sub(from.at).Milliseconds(), 1)) / 1000
@@ -204,7 +204,8 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 	return failed(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
 }
 
-// javaDate makes a function that writes times in a format of Java's SimpleDateFormat, of whose letters it knows those of numbers.
+// javaDate returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters
+// y, M, d, H, m, s and S are supported.
 func javaDate(format string) (func(time.Time) string, error) {
 	if i := strings.IndexFunc(format, func(c rune) bool {
 		return c == '\'' || (c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z') && !strings.ContainsRune("yMdHmsS", c)

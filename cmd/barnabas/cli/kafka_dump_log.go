@@ -23,8 +23,9 @@ type kafkaDumpLog struct {
 	maxBytes, maxMessageSize                    int64
 	decode                                      recordDecoder // nil: keys and values are printed as they are
 
-	out        *bufio.Writer
-	mismatches [3][]string // of offset indexes, of time indexes and of offsets, told at the end
+	out *bufio.Writer
+	// mismatches holds the lines printed at the end, for offset indexes, time indexes and non-consecutive offsets.
+	mismatches [3][]string
 }
 
 // runKafkaDumpLog prints segments and their indexes. It reads files, not the cluster.
@@ -44,7 +45,7 @@ func runKafkaDumpLog(e *env, args []string) error {
 	f.bool(&decoders[1], "transaction-log-decoder", 0, "decode the records of __transaction_state")
 	f.bool(&decoders[2], "cluster-metadata-decoder", 0, "decode the records of __cluster_metadata, the metadata log of Apache Kafka")
 	f.bool(&decoders[3], "share-group-state-decoder", 0, "decode the records of __share_group_state")
-	e.bootstrap = "none" // which parseTool would ask for
+	e.bootstrap = "none" // parseTool requires a bootstrap server, but this tool uses none
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (o *kafkaDumpLog) dumpSegment(file string) error {
 	return err
 }
 
-// tell stores the faults of a file, which are printed at the end.
+// tell records the inconsistencies found in a file, so that they can be printed at the end.
 func (o *kafkaDumpLog) tell(kind int, title, file string, lines []string) {
 	if len(lines) == 0 {
 		return
@@ -145,7 +146,8 @@ func (o *kafkaDumpLog) tell(kind int, title, file string, lines []string) {
 	o.mismatches[kind] = append(append(o.mismatches[kind], title+file), lines...)
 }
 
-// eachBatch calls fn for the batches of a segment, and returns its size and where the last whole batch ends.
+// eachBatch calls fn for each batch of a segment. It returns the size of the file and the position at which the last
+// complete batch ends.
 func eachBatch(file string, most int64, fn func(position int64, batch []byte, h *protocol.RecordBatch) error) (size, position int64, err error) {
 	unreadable := func(err error) error { return &failure{what: "cannot read " + file, why: err.Error()} }
 	f, err := os.Open(file)
@@ -258,10 +260,10 @@ func (o *kafkaDumpLog) printRecord(h *protocol.RecordBatch, r *protocol.Record) 
 	o.out.WriteByte('\n')
 }
 
-// batchPlace is where a batch is, for the check of indexes.
+// batchPlace holds the position, last offset and maximum timestamp of a batch, to check index entries against.
 type batchPlace struct{ position, last, timestamp int64 }
 
-// dumpIndex prints an offset index, of 8 bytes an entry, or a time index, of 12, and compares it with its log.
+// dumpIndex prints an offset index (8 bytes per entry) or a time index (12 bytes per entry) and compares it with its log.
 func (o *kafkaDumpLog) dumpIndex(file string, entrySize int) error {
 	base, err := segmentBase(file)
 	if err != nil {
@@ -297,7 +299,7 @@ func (o *kafkaDumpLog) dumpIndex(file string, entrySize int) error {
 		if isTime {
 			timestamp, offset := int64(binary.BigEndian.Uint64(entry)), base+int64(binary.BigEndian.Uint32(entry[8:]))
 			if i > 0 && offset == base {
-				break // room behind the last entry
+				break // preallocated space after the last entry
 			}
 			at := sort.Search(len(batches), func(i int) bool { return batches[i].last >= offset })
 			if at < len(batches) && batches[at].timestamp != timestamp {

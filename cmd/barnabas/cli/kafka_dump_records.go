@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// recordDecoder shows the keys and values of the records in a log of the brokers' own. A nil text is
-// not printed.
+// recordDecoder returns the printable key and value of a record from one of the brokers' internal logs. A nil result is not
+// printed.
 type recordDecoder func(*protocol.Record) (key, value []byte)
 
 // decodeCoordinatorRecord returns the decoder of a coordinator's log. Keys begin with the type of the
@@ -48,8 +48,8 @@ func decodeCoordinatorRecord(family recordjson.Family) recordDecoder {
 	}
 }
 
-// decodeMetadataRecord decodes the metadata log of Apache Kafka: a value begins with the version of its
-// frame, its type and its version.
+// decodeMetadataRecord decodes a record of Apache Kafka's metadata log. The value begins with the frame version, the record
+// type and the record version.
 func decodeMetadataRecord(r *protocol.Record) (key, value []byte) {
 	in := protocol.NewReader(r.Value)
 	in.Uvarint()
@@ -85,7 +85,7 @@ func describeControl(r *protocol.Record) string {
 	return fmt.Sprintf(" controlType: %s(%d)", kind, kind)
 }
 
-// checkpointName is a snapshot of the metadata: its end offset and epoch.
+// checkpointName matches the file name of a metadata snapshot, and captures its end offset and epoch.
 var checkpointName = regexp.MustCompile(`^(\d{20})-(\d{10})\.checkpoint$`)
 
 // dumpProducers prints a snapshot of producers.
@@ -106,7 +106,7 @@ func (o *kafkaDumpLog) dumpProducers(file string) error {
 		fmt.Fprintf(o.out, "producerId: %d producerEpoch: %d coordinatorEpoch: %d currentTxnFirstOffset: %s lastTimestamp: %d",
 			p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, transaction, p.Timestamp)
 		if p.LastOffset >= 0 {
-			first := (p.LastSequence - p.OffsetDelta) & math.MaxInt32 // sequences begin again at 0
+			first := (p.LastSequence - p.OffsetDelta) & math.MaxInt32 // sequence numbers wrap around to 0
 			fmt.Fprintf(o.out, " firstSequence: %d lastSequence: %d lastOffset: %d offsetDelta: %d timestamp: %d", first, p.LastSequence, p.LastOffset, p.OffsetDelta, p.Timestamp)
 		}
 		fmt.Fprintln(o.out)
@@ -130,8 +130,7 @@ func (o *kafkaDumpLog) dumpAborted(file string) error {
 	return nil
 }
 
-// javaText is bytes as Java's strings have them: what is no UTF-8 becomes U+FFFD, one for each beginning of a
-// character.
+// javaText decodes bytes as Java does: each invalid or truncated UTF-8 sequence becomes a single U+FFFD.
 func javaText(b []byte) string {
 	var s strings.Builder
 	for len(b) > 0 {

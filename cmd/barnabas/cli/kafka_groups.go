@@ -26,7 +26,7 @@ type kafkaGroups struct {
 	resetPlan
 }
 
-// groupsError is what kafka-consumer-groups prints on standard output; it exits with 0 after it.
+// groupsError prints an error as kafka-consumer-groups does: on standard output, and without changing the exit code from 0.
 func (e *env) groupsError(format string, args ...any) error {
 	_, err := fmt.Fprintf(e.stdout, "\nError: "+format+"\n", args...)
 	return err
@@ -61,7 +61,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 	f.string(&o.datetime, "to-datetime", 0, "2026-01-31T12:00:00.000", "to the first record at or after this time, UTC if it names no zone")
 	f.string(&o.duration, "by-duration", 0, "PnDTnHnMnS", "to the first record that is not older than this")
 	f.string(&o.file, "from-file", 0, "FILE", "to what a CSV file says")
-	// --state has a value only sometimes.
+	// The value of --state is optional.
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if arg == "--state" && (i+1 == len(args) || strings.HasPrefix(args[i+1], "--")) {
@@ -162,7 +162,7 @@ func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups)
 	return nil
 }
 
-// column is the width of a column: of its longest cell, at least 15.
+// column returns the width of a column: the length of its longest cell, but at least 15.
 func column[T any](rows []T, cell func(T) string) int {
 	width := 15
 	for _, r := range rows {
@@ -348,7 +348,7 @@ func exportMoves(w io.Writer, groups []string, byGroup map[string][]resetOffset,
 			if !withGroups {
 				line = line[1:]
 			}
-			out.Write(line) // its error comes again
+			out.Write(line) // out.Error below reports any error
 		}
 	}
 	out.Flush()

@@ -83,7 +83,8 @@ func runKafkaLogDirs(e *env, args []string) error {
 	})
 }
 
-// kafkaLogDirsOf describes the directories of a broker with what they have of topics, of all for none.
+// kafkaLogDirsOf describes the log directories of a broker and their partitions of the given topics. An empty list means all
+// topics.
 func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 	all := []kafkaLogDir{}
 	for _, dir := range dirs.Sorted() {
@@ -105,7 +106,7 @@ func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 	return all
 }
 
-// brokerList reads broker ids with commas between them; nil for none.
+// brokerList parses a comma-separated list of broker ids. It returns nil for an empty list.
 func brokerList(list string) ([]int32, error) {
 	var ids []int32
 	for _, item := range splitList(list) {

@@ -93,7 +93,7 @@ func runKafkaProducerPerf(e *env, args []string) error {
 	return o.run(e, cl)
 }
 
-// severalValues repeats a flag that takes several values, each of which follows without the flag.
+// severalValues rewrites "--flag a b" as "--flag=a --flag=b", for a flag that takes several values.
 func severalValues(args []string, flag string) []string {
 	var out []string
 	within := false
@@ -147,7 +147,7 @@ func (o *producerPerf) check(e *env) error {
 	return nil
 }
 
-// clientOptions makes the client a producer with the settings, and the defaults, of Apache's.
+// clientOptions returns client options that follow the properties and the defaults of Apache's producer.
 func (o *producerPerf) clientOptions(e *env, producer map[string]string) ([]kgo.Opt, error) {
 	largest := int(o.recordSize)
 	for _, p := range o.payloads {
@@ -171,7 +171,7 @@ func (o *producerPerf) clientOptions(e *env, producer map[string]string) ([]kgo.
 	if err != nil {
 		return nil, err
 	}
-	const overhead = 512 // of a batch with one record, at most
+	const overhead = 512 // upper bound for a batch with one record, in bytes
 	opts = append(opts,
 		kgo.ProducerLinger(time.Duration(number("linger.ms", 5))*time.Millisecond),
 		kgo.ProducerBatchMaxBytes(int32(max(number("batch.size", 16384), largest+overhead, 1024))),
@@ -199,10 +199,11 @@ func (o *producerPerf) clientOptions(e *env, producer map[string]string) ([]kgo.
 	return opts, bad
 }
 
-// run writes the records and reports. It goes on after a record that is not written, as Apache's command, and fails at the end.
+// run produces the records and reports the results. Like Apache's tool, it continues after a record fails; it returns an
+// error at the end.
 func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 	s := newPerfStats(e.stdout, o.records)
-	var mu sync.Mutex // of what follows
+	var mu sync.Mutex // guards firstErr
 	var firstErr error
 	free := sync.Pool{New: func() any { return new(kgo.Record) }}
 	random := rand.New(rand.NewPCG(0, 0))
@@ -241,7 +242,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 			defer mu.Unlock()
 			if firstErr == nil && !errors.Is(err, context.Canceled) {
 				firstErr = err
-				e.exitCode(failed(err, "cannot write to topic %s", o.topic)) // once, and at once
+				e.exitCode(failed(err, "cannot write to topic %s", o.topic)) // print only the first error, but immediately
 			}
 		})
 		if !transactionBegan.IsZero() && sent.Sub(transactionBegan).Milliseconds() >= o.transactionMs {
@@ -251,7 +252,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 		}
 		if o.throughput > 0 {
 			due := began.Add(time.Duration(float64(i+1) / o.throughput * float64(time.Second)))
-			if early := time.Until(due); early > time.Millisecond { // shorter ones add up
+			if early := time.Until(due); early > time.Millisecond { // shorter waits accumulate until they are worth a sleep
 				select {
 				case <-time.After(early):
 				case <-e.ctx.Done():
@@ -281,7 +282,7 @@ func (o *producerPerf) payload(b []byte, i int64, random *rand.Rand) []byte {
 		return strconv.AppendInt(b, i, 10)
 	}
 	b = slices.Grow(b, int(o.recordSize))[:o.recordSize]
-	const lettersOfANumber = 13 // 26 to the power of 13 is less than 2 to that of 64
+	const lettersOfANumber = 13 // 26^13 < 2^64, so one random number yields 13 letters
 	var bits uint64
 	for j := range b {
 		if j%lettersOfANumber == 0 {
@@ -297,7 +298,7 @@ func (o *producerPerf) payload(b []byte, i int64, random *rand.Rand) []byte {
 type perfStats struct {
 	out   io.Writer
 	began time.Time
-	every int64 // of so many records one latency is kept
+	every int64 // sampling interval: one latency is kept per this many records
 
 	mu          sync.Mutex
 	kept        []int32 // milliseconds

@@ -13,8 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// quotaEntities are the entity types of kafka-configs that have quotas: what they are called
-// on the wire and in what the tool prints.
+// quotaEntities maps the entity types of kafka-configs that have quotas to their names on the wire and in the tool's output.
 var quotaEntities = map[string]struct{ wire, shown string }{
 	"users": {"user", "user-principal"}, "clients": {"client-id", "client-id"}, "ips": {"ip", "ip"},
 }

@@ -100,7 +100,7 @@ func (o *kafkaReassign) check() error {
 	return needs(o.plan, "reassignment-json-file")
 }
 
-// reassignError returns the error with which the tool ends, in its own words.
+// reassignError returns an error that kafka-reassign-partitions prints verbatim before it exits.
 func reassignError(format string, args ...any) error {
 	return &toolError{text: fmt.Sprintf(format, args...), stdout: true}
 }
@@ -220,7 +220,7 @@ func (a *admin) kafkaGenerate(ctx context.Context, s *clusterState, o *kafkaReas
 	return nil
 }
 
-// spreadLeader puts the replica first whose broker leads the fewest partitions yet.
+// spreadLeader moves to the front the replica whose broker leads the fewest partitions so far.
 func spreadLeader(replicas []int32, leads map[int32]int) []int32 {
 	first := slices.MinFunc(replicas, func(a, b int32) int { return cmp.Compare(leads[a], leads[b]) })
 	leads[first]++
@@ -233,7 +233,7 @@ func planJSON(plan []replicaMove) []byte {
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(reassignment{1, plan}); err != nil {
-		panic(err) // it has nothing that cannot be encoded
+		panic(err) // a plan contains nothing that can fail to encode
 	}
 	return bytes.TrimSpace(b.Bytes())
 }
@@ -246,7 +246,7 @@ func (a *admin) nameLogDirs(ctx context.Context, plan []replicaMove) error {
 		m.LogDirs = nil
 		for _, id := range m.To {
 			if _, known := dirs[id]; !known {
-				dirs[id], _ = a.DescribeBrokerLogDirs(ctx, id, nil) // a broker that is away
+				dirs[id], _ = a.DescribeBrokerLogDirs(ctx, id, nil) // the error is ignored, because the broker may be down
 			}
 			name := "any"
 			if p, there := currentReplica(dirs[id], m.Topic, m.Partition); there {
@@ -333,8 +333,8 @@ func (s *clusterState) find(topic string, partition int32) (*clusterPartition, b
 	return &s.Partitions[i], true
 }
 
-// withOngoing adds the reassignments that are under way. The lists of throttled replicas are replaced for whole topics, so they have to
-// include those too.
+// withOngoing adds the reassignments that are already in progress to moves. A topic's list of throttled replicas is replaced
+// as a whole, so the new list must include these reassignments too.
 func (s *clusterState) withOngoing(moves []replicaMove) []replicaMove {
 	all := slices.Clone(moves)
 	for _, p := range s.Partitions {
@@ -391,7 +391,7 @@ func (a *admin) throttle(ctx context.Context, moves []replicaMove, o *kafkaReass
 	return nil
 }
 
-// altered is the first error of an answer to altered settings.
+// altered returns the first error of a call that altered settings.
 func altered(all kadm.AlterConfigsResponses, err error) error {
 	if err != nil {
 		return failed(err, "cannot set throttles")
@@ -450,8 +450,8 @@ func logDirTargets(plan []replicaMove) []logDirTarget {
 	return all
 }
 
-// moveToLogDirs has replicas go to the log directories that a plan names. A new replica is not there at
-// once, so it tries again until patience is over.
+// moveToLogDirs moves replicas to the log directories that a plan names. A new replica takes some time to appear on its
+// broker, so each request is retried until patience has elapsed.
 func (a *admin) moveToLogDirs(ctx context.Context, plan []replicaMove, patience time.Duration) error {
 	targets := logDirTargets(plan)
 	if len(targets) == 0 {
@@ -487,7 +487,8 @@ func (a *admin) moveToLogDirs(ctx context.Context, plan []replicaMove, patience 
 func (a *admin) kafkaVerify(ctx context.Context, s *clusterState, plan []replicaMove, o *kafkaReassign) error {
 	out := a.env.stdout
 	fmt.Fprintln(out, "Status of partition reassignment:")
-	moving := slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return p.Moving }) // all share the throttles of the brokers
+	// Any reassignment counts, not only those of the plan, because all of them share the broker-level throttles.
+	moving := slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return p.Moving })
 	for _, m := range plan {
 		p, known := s.find(m.Topic, m.Partition)
 		switch {

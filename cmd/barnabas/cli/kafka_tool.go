@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// kafkaTool is one of Apache Kafka's own commands: its flags, output and exit codes are
-// theirs as far as scripts use them.
+// kafkaTool implements one of Apache Kafka's command-line tools. Its flags, output and exit codes match Apache's as far as
+// scripts depend on them.
 type kafkaTool func(e *env, args []string) error
 
-// ToolName returns the name of the Kafka tool that a program name stands for, "" for
-// none. It is called at every start of the process and does next to nothing.
+// ToolName returns the name of the Kafka tool that a program name stands for, or "" if there is none. It runs at every start
+// of the process, so it must stay cheap.
 func ToolName(program string) string {
 	name := filepath.Base(program)
 	if !strings.HasPrefix(name, "kafka-") {
@@ -43,7 +43,7 @@ func kafkaTools() map[string]kafkaTool {
 	}
 }
 
-// insteadOfTools are the commands of this program for Kafka tools that it does not have by their names.
+// insteadOfTools maps the Kafka tools that this program does not implement to the commands to use instead.
 var insteadOfTools = map[string]string{
 	"kafka-broker-api-versions": "barnabas cluster api-versions",
 	"kafka-client-metrics":      "barnabas config",
@@ -57,7 +57,7 @@ var insteadOfTools = map[string]string{
 	"kafka-transactions":        "barnabas cluster producers",
 }
 
-// toolError is an error that a Kafka tool words itself, on the stream it uses for that.
+// toolError is an error that is printed verbatim, in the Kafka tool's wording and on the stream that the tool uses for it.
 type toolError struct {
 	text   string
 	stdout bool
@@ -65,7 +65,7 @@ type toolError struct {
 
 func (e *toolError) Error() string { return e.text }
 
-// runTool runs a Kafka tool and returns its exit code: 0 or 1, as theirs.
+// runTool runs a Kafka tool and returns its exit code, which is 0 or 1, as in Apache's tools.
 func (e *env) runTool(name string, args []string) int {
 	tool := kafkaTools()[name]
 	if instead := insteadOfTools[name]; instead != "" {
@@ -99,11 +99,12 @@ func (e *env) runTool(name string, args []string) int {
 	return min(e.exitCode(err), exitError)
 }
 
-// toolFlags are the flags that all tools have, and help made of all.
+// toolFlags is the flag set of a Kafka tool, including the flags that all tools share.
 type toolFlags struct {
 	flagSet
-	version        bool
-	bootstrapLater bool // it may be among other properties, and is looked for there by the tool
+	version bool
+	// If bootstrapLater is set, --bootstrap-server is optional: the tool also looks for it in the client properties.
+	bootstrapLater bool
 }
 
 func (e *env) newToolFlags() *toolFlags {
@@ -141,7 +142,7 @@ func (e *env) parseTool(f *toolFlags, args []string) error {
 	return nil
 }
 
-// exclude returns an error, in Kafka's words, if the command line has an option together with one of others.
+// exclude returns an error, in Kafka's words, if the named option is given together with any of the other listed options.
 func (f *toolFlags) exclude(name string, others ...string) error {
 	for _, other := range others {
 		if f.long(name).given && f.long(other).given {
@@ -151,8 +152,8 @@ func (f *toolFlags) exclude(name string, others ...string) error {
 	return nil
 }
 
-// nameFilter is Kafka's way to name topics in tools: a regular expression in which a
-// comma parts alternatives.
+// nameFilter returns a matcher for topic names in the syntax of Kafka's tools: a regular expression in which commas separate
+// alternatives.
 func nameFilter(pattern string) (func(string) bool, error) {
 	if pattern == "" {
 		return func(string) bool { return true }, nil

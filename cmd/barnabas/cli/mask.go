@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// masks replace parts of records by values that tell nothing. Equal values get equal replacements within one run, so that records which belong
-// together still do.
+// masks replace parts of records with values that reveal nothing. Within one run, equal values get equal replacements, so
+// related records stay related.
 type masks struct {
-	key   [32]byte // of the replacements
+	key   [32]byte // random HMAC key from which the replacements are derived
 	masks []mask
 }
 
@@ -28,9 +28,9 @@ type masks struct {
 type mask struct {
 	text   string
 	part   string   // key, value or header
-	header string   // its name
-	path   []string // in the document; empty: all of the part
-	found  int      // in so many records
+	header string   // name of the header
+	path   []string // path of the field in the document; empty masks the whole part
+	found  int      // number of times that the mask has matched
 }
 
 // parseMasks reads value, key, value.customer.email, key.id or header.NAME.
@@ -71,7 +71,7 @@ func (m *masks) apply(r *kgo.Record) error {
 			part = &r.Key
 		}
 		if *part == nil {
-			continue // a tombstone stays one
+			continue // null stays null, so a tombstone remains a tombstone
 		}
 		if len(k.path) == 0 {
 			*part = []byte(m.word(*part))
@@ -101,7 +101,8 @@ func (m *masks) apply(r *kgo.Record) error {
 	return nil
 }
 
-// unused returns the first mask that no record had. Its name may be wrong, and what it was to hide is then in the copy.
+// unused returns the first mask that matched no record. Its name may be misspelled, in which case the data that it should
+// have hidden is in the copy.
 func (m *masks) unused() string {
 	for _, k := range m.masks {
 		if k.found == 0 {
@@ -123,8 +124,9 @@ func decodeDocument(b []byte) (document any, err error) {
 	return document, nil
 }
 
-// field masks a field below a value, in each element of lists on the way. It reports whether the field is there. It returns
-// an error if a string on the way may be a document with the field.
+// field masks the field at path within v, descending into every element of any arrays along the path. It reports whether the
+// field was found. It returns an error if a string along the path looks like an embedded JSON document that contains the
+// field.
 func (m *masks) field(v any, path []string) (found bool, err error) {
 	switch v := v.(type) {
 	case string:
@@ -153,7 +155,7 @@ func (m *masks) field(v any, path []string) (found bool, err error) {
 	return found, nil
 }
 
-// value returns the replacement of a value, which has its type.
+// value returns a replacement for v that has the same JSON type.
 func (m *masks) value(v any) any {
 	switch v := v.(type) {
 	case string:
@@ -174,8 +176,8 @@ func (m *masks) value(v any) any {
 	return v
 }
 
-// number returns the replacement of a number. Different integers must stay different, because compaction keeps only one
-// record of a key. An integer of 32 bits becomes another one with its sign; larger ones get 53 bits.
+// number returns the replacement of a number. Distinct integers must stay distinct, because compaction keeps only one record
+// per key. A 32-bit integer maps to another 32-bit integer with the same sign; a larger integer maps to a 53-bit one.
 func (m *masks) number(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 32)
 	switch {
@@ -189,7 +191,8 @@ func (m *masks) number(text string) int64 {
 	return int64(m.permute(uint32(n)))
 }
 
-// permute maps the numbers of 31 bits one to one. It is a Feistel network of 32 bits, applied until the result has 31.
+// permute is a permutation of the 31-bit numbers. It applies a 32-bit Feistel network repeatedly until the result fits in 31
+// bits.
 func (m *masks) permute(n uint32) uint32 {
 	for {
 		for round := range byte(4) {

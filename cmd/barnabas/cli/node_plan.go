@@ -19,7 +19,7 @@ type plannedNode struct {
 	Votes bool   `json:"votes"` // it is a controller too
 }
 
-// nodePlan is what the configurations of all nodes are made of. It does no I/O.
+// nodePlan holds the inputs from which the configurations of all nodes are generated. It does no I/O.
 type nodePlan struct {
 	voters  []string // controller.quorum.voters
 	size    int      // how many brokers the cluster has
@@ -30,20 +30,21 @@ type nodePlan struct {
 
 const (
 	plannedPort = 9092
-	// maxPlannedVoters is how many nodes keep the metadata. All of a small cluster do, so that it can lose or remove any one.
+	// maxPlannedVoters is the maximum number of voters in the metadata quorum. In a small cluster every node is a voter, so
+	// that any one of them can be lost or removed.
 	maxPlannedVoters = 5
-	// configDir is where the service of the packages has its configuration.
+	// configDir is the configuration directory of the service that our OS packages install.
 	configDir = "/etc/barnabas"
-	// nodeName is the common name in the certificates of all brokers. They are one super user, so that a new
-	// broker needs no change on the others.
+	// nodeName is the common name in the certificates of all brokers. All brokers are therefore the same super user, and
+	// adding a broker needs no change on the existing ones.
 	nodeName = "barnabas-node"
-	// adminName is the user who creates the others.
+	// adminName is the first user, which creates all other users.
 	adminName = "admin"
 )
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
 
-// parsePlannedHosts reads hosts with or without a port. Each is another machine.
+// parsePlannedHosts parses hosts, each with an optional port. Each host must be a different machine.
 func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 	if len(hosts) == 0 {
 		return nil, badUsage("--hosts names the machines: kafka-1,kafka-2,kafka-3")
@@ -94,8 +95,8 @@ func (n *plannedNode) voter() string { return fmt.Sprintf("%d@%s", n.ID, n.at(n.
 func (p *nodePlan) properties(n *plannedNode) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	// A node listens on all its addresses: its own name is often a loopback address on the machine itself. Only
-	// a loopback address that is asked for is not opened to other machines.
+	// A node listens on all interfaces, because its own host name often resolves to a loopback address on the machine
+	// itself. The exception is a host that is given as a loopback address: that node binds only this address.
 	bind := ""
 	if a, err := netip.ParseAddr(n.Host); err == nil && a.IsLoopback() {
 		bind = n.Host
@@ -134,7 +135,7 @@ func (p *nodePlan) properties(n *plannedNode) string {
 	replicas := min(p.size, 3)
 	line("default.replication.factor=%d", replicas)
 	line("min.insync.replicas=%d", max(replicas-1, 1))
-	if replicas < 3 { // what has 3 by default
+	if replicas < 3 { // the internal topics have 3 replicas by default
 		for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
 			line("%s.replication.factor=%d", topic, replicas)
 		}

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// table is rows of text under headings. A heading that begins with > is set to the right.
+// table is rows of text under headings. A column whose heading begins with > is right-aligned.
 type table struct {
 	headings []string
 	rows     [][]string
@@ -72,7 +72,7 @@ func printable(s string) string {
 	return s
 }
 
-// show writes a result: v as JSON, or what text makes of it.
+// show prints a result. With -o json it encodes v; otherwise it calls the text function.
 func (e *env) show(v any, text func(w io.Writer) error) error {
 	if e.output != "json" {
 		return text(e.stdout)
@@ -83,7 +83,7 @@ func (e *env) show(v any, text func(w io.Writer) error) error {
 	return enc.Encode(v)
 }
 
-// done reports something that was done, for people; -o json has results instead.
+// done reports a completed action. It prints the lines, or the results with -o json.
 func (e *env) done(results any, lines ...string) error {
 	return e.show(results, func(w io.Writer) error {
 		_, err := io.WriteString(w, strings.Join(lines, "\n")+"\n")
@@ -93,7 +93,7 @@ func (e *env) done(results any, lines ...string) error {
 
 func number[T ~int | ~int16 | ~int32 | ~int64](n T) string { return strconv.FormatInt(int64(n), 10) }
 
-// orDash is - for numbers that are not known.
+// orDash formats n, or returns "-" if n is negative, which means unknown.
 func orDash(n int64) string {
 	if n < 0 {
 		return "-"
@@ -119,7 +119,7 @@ func numbers(list []int32) string {
 	return textOrDash(b.String())
 }
 
-// size writes bytes as people read them.
+// size formats a number of bytes in human-readable form.
 func size(n int64) string {
 	if n < 0 {
 		return "-"

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// passwordSource is where a password comes from. The command line is no source: every user of
-// the machine can read the arguments of a process.
+// passwordSource is where a password comes from. There is deliberately no flag for the password itself, because every user
+// of the machine can read the arguments of a process.
 type passwordSource struct {
 	file, variable  string
 	stdin, generate bool
@@ -30,7 +30,7 @@ The password is asked for on a terminal, or comes from --password-file, --passwo
 
 const passwordMaxBytes = 4096
 
-// read returns the password, and whether it was made here and has to be shown.
+// read returns the password, and reports whether it was generated and therefore has to be shown.
 func (p *passwordSource) read(e *env, user string) (password string, made bool, err error) {
 	if n := bools(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
 		return "", false, badUsage("only one of --password-file, --password-env, --password-stdin and --generate")

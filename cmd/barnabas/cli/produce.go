@@ -27,7 +27,7 @@ type produceOptions struct {
 	codec        string
 	acks         string
 	json         bool
-	null         string // what stands for null; "" for nothing
+	null         string // text that stands for null; "" if there is none
 	file         string
 	repeatable   bool // no sequence numbers: a retry may write a record twice
 	timestampMs  int64
@@ -83,7 +83,7 @@ With a schema it takes keyJson and valueJson, if a line has them.`,
 			case len(args) > 1 && o.file != "":
 				return badUsage("either values or --file")
 			case len(args) > 1:
-				in = strings.NewReader(strings.Join(args[1:], "\x00") + "\x00") // a value may have lines
+				in = strings.NewReader(strings.Join(args[1:], "\x00") + "\x00") // separated by zero bytes, because a value may contain newlines
 				o.zeroEnds = true
 			case o.file != "":
 				file, err := os.Open(o.file)
@@ -105,7 +105,7 @@ With a schema it takes keyJson and valueJson, if a line has them.`,
 	}
 }
 
-// produced returns what is called for each record that was written.
+// produced returns the callback for each acknowledged record.
 func (e *env) produced() func(*kgo.Record) {
 	if e.output != "json" {
 		return func(*kgo.Record) {}
@@ -123,13 +123,13 @@ func (e *env) produced() func(*kgo.Record) {
 func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error) {
 	opts := []kgo.Opt{
 		kgo.DefaultProduceTopic(o.topic),
-		kgo.AllowAutoTopicCreation(), // whether it is created the broker decides, as for Kafka's own producer
+		kgo.AllowAutoTopicCreation(), // the broker decides whether to create it, as with Kafka's producer
 		kgo.UnknownTopicRetries(20),
 		// Lingering gains nothing: records that come while a request is in flight go with the next.
 		kgo.ProducerLinger(0),
 	}
 	if !o.hasTimestamps() {
-		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the least that the library takes
+		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the library's minimum is one second
 	}
 	codec, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.codec]
@@ -142,7 +142,7 @@ func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error)
 	}
 	opts = append(opts, kgo.ProducerBatchCompression(codec), kgo.RequiredAcks(acks))
 	if o.repeatable || o.acks == "0" || o.acks == "1" {
-		// One at a time, or a retry could change their order.
+		// Allow only one request in flight. Without idempotence, a retry could otherwise reorder records.
 		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))
 	}
 	if o.partition >= 0 {
@@ -151,11 +151,11 @@ func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error)
 	return opts, nil
 }
 
-// hasTimestamps reports whether records come with timestamps. The library takes a timestamp for the time at
-// which it got the record, so with a delivery timeout it would drop old records at once.
+// hasTimestamps reports whether records come with their own timestamps. The library measures the delivery timeout from a
+// record's timestamp, so with that timeout set it would drop old records immediately.
 func (o *produceOptions) hasTimestamps() bool { return o.json || o.timestampMs >= 0 }
 
-// produce writes the records that in holds and returns how many were acknowledged.
+// produce reads records from the reader, produces them, and returns how many were acknowledged.
 func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Record)) (int, error) {
 	opts, err := o.clientOptions(e.timeout)
 	if err != nil {
@@ -228,8 +228,8 @@ func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Rec
 	return written, flushErr
 }
 
-// ping finds out quickly whether a broker answers. The producer itself would retry until the
-// records time out, and then could not tell the reason.
+// ping checks quickly whether a broker answers. The producer itself would retry until the records time out, and the timeout
+// error would hide the cause.
 func (e *env) ping(cl *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(e.ctx, e.timeout)
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// recordJSON is a record as consume -o json writes it, one per line, and produce --json
-// reads it. Bytes that are not UTF-8 stand in base64, and the encoding field says so.
+// recordJSON is a record as consume -o json writes it, one per line, and as produce --json reads it. Bytes that are not
+// valid UTF-8 are base64-encoded, and the matching encoding field says so.
 type recordJSON struct {
 	Topic         string       `json:"topic,omitempty"`
 	Partition     *int32       `json:"partition,omitempty"`
@@ -27,7 +27,7 @@ type recordJSON struct {
 	ValueEncoding string       `json:"valueEncoding,omitempty"`
 	Headers       []headerJSON `json:"headers,omitempty"`
 
-	// Of a key and a value that were read with a schema.
+	// These fields are set for a key or value that was decoded with a schema.
 	KeySchema   int             `json:"keySchemaId,omitempty"`
 	KeyJSON     json.RawMessage `json:"keyJson,omitempty"`
 	ValueSchema int             `json:"valueSchemaId,omitempty"`
@@ -86,8 +86,8 @@ func newRecordJSON(r *kgo.Record) recordJSON {
 	return out
 }
 
-// record makes a record to produce; topic and offset are left out, the partition counts
-// only for a producer that sets partitions itself.
+// record returns the record to produce. The topic and offset are dropped, and the partition takes effect only if the
+// producer uses manual partitioning.
 func (j *recordJSON) record() (*kgo.Record, error) {
 	r := &kgo.Record{}
 	if j.Timestamp != nil {

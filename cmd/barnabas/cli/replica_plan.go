@@ -15,20 +15,20 @@ type replicaMove struct {
 	LogDirs   []string `json:"log_dirs,omitempty"` // in plans of Apache's tool
 }
 
-// added are the brokers that get a copy.
+// added returns the brokers that get a new replica.
 func (m *replicaMove) added() []int32 { return without(m.To, m.From) }
 
 // replicaPlan changes the replicas of a cluster's partitions, step by step. It does no I/O.
 type replicaPlan struct {
 	brokers    []clusterBroker // live ones that may get replicas
 	racks      map[int32]string
-	partitions []clusterPartition // with the replicas that they get
-	before     [][]int32          // replicas of partitions, as they are
-	replicas   map[int32]int      // by broker
-	preferred  map[int32]int      // partitions whose first replica a broker has
+	partitions []clusterPartition // with their planned replicas
+	before     [][]int32          // before[i] holds the current replicas of partitions[i]
+	replicas   map[int32]int      // number of replicas by broker
+	preferred  map[int32]int      // by broker, the number of partitions that prefer it as leader
 }
 
-// newReplicaPlan begins a plan in which no broker of excluded gets anything.
+// newReplicaPlan starts a plan in which the excluded brokers get no new replicas.
 func newReplicaPlan(brokers []clusterBroker, partitions []clusterPartition, excluded ...int32) *replicaPlan {
 	p := &replicaPlan{racks: map[int32]string{}, partitions: slices.Clone(partitions), replicas: map[int32]int{}, preferred: map[int32]int{}}
 	for _, b := range brokers {
@@ -82,7 +82,8 @@ func (p *replicaPlan) prefer(t *clusterPartition, id int32) {
 	t.Replicas[0], t.Replicas[i] = t.Replicas[i], t.Replicas[0]
 }
 
-// sharedRack counts the replicas of t that are in the same rack as id. It leaves out the replica of from.
+// sharedRack counts the replicas of t that are in the same rack as broker id. The replica on the broker `from` is not
+// counted.
 func (p *replicaPlan) sharedRack(t *clusterPartition, from, id int32) int {
 	count := 0
 	for _, other := range t.Replicas {
@@ -111,9 +112,9 @@ func (p *replicaPlan) drain(id int32) (left []*clusterPartition) {
 	return left
 }
 
-// best returns the broker that should get a replica of t: preferably one in a rack without a replica
-// of t, and then the one with the fewest replicas. The new replica takes the place of that of from,
-// or of none if from is -1.
+// best returns the broker that should get a new replica of t. It prefers the rack with the fewest replicas of t, and then
+// the broker with the fewest replicas. The parameter from is the broker whose replica is being replaced, or -1 if a replica
+// is being added.
 func (p *replicaPlan) best(t *clusterPartition, from int32) (id int32, ok bool) {
 	candidates := slices.DeleteFunc(slices.Clone(p.brokers), func(b clusterBroker) bool { return slices.Contains(t.Replicas, b.ID) })
 	if len(candidates) == 0 {
@@ -125,8 +126,7 @@ func (p *replicaPlan) best(t *clusterPartition, from int32) (id int32, ok bool) 
 	}).ID, true
 }
 
-// place gives a partition a number of replicas, all of them on brokers of the plan. It reports whether
-// there are enough.
+// place gives a partition count replicas, all on brokers in p.brokers. It returns false if there are too few such brokers.
 func (p *replicaPlan) place(t *clusterPartition, count int) bool {
 	if count > len(p.brokers) {
 		return false
@@ -151,8 +151,8 @@ func (p *replicaPlan) place(t *clusterPartition, count int) bool {
 	return true
 }
 
-// compareWorth compares two replicas of t by how useful they are. In this order count: to be in sync, to be the
-// preferred leader, to be alone in a rack, to be on a broker with few replicas.
+// compareWorth compares two replicas of t by how useful they are. The criteria, most important first: the replica is in
+// sync, is the preferred leader, is alone in its rack, is on a broker with few replicas.
 func (p *replicaPlan) compareWorth(t *clusterPartition, a, b int32) int {
 	rank := func(id int32) []int {
 		return []int{bools(slices.Contains(t.ISR, id)), bools(id == t.Replicas[0]), -p.sharedRack(t, id, id), -p.replicas[id], -int(id)}
@@ -206,8 +206,8 @@ func (p *replicaPlan) drainLeaders(id int32) (left []*clusterPartition) {
 	return left
 }
 
-// nextLeader returns another in-sync replica than that of id. Of several it takes the one whose broker is the preferred leader of
-// the fewest partitions.
+// nextLeader returns an in-sync replica on a broker other than id. If there are several, it picks the one whose broker is
+// the preferred leader of the fewest partitions.
 func (p *replicaPlan) nextLeader(t *clusterPartition, id int32) (next int32, ok bool) {
 	for _, r := range t.Replicas {
 		if r != id && p.has(r) && slices.Contains(t.ISR, r) && (!ok || p.preferred[r] < p.preferred[next]) {

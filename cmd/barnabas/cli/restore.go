@@ -25,9 +25,9 @@ import (
 
 // restoring is one run of restore.
 type restoring struct {
-	copying // only its target
+	copying // only the fields for the target cluster are used
 	dir     *os.Root
-	backup  manifest // with the chosen topics alone
+	backup  manifest // reduced to the chosen topics
 	all     bool     // ACLs, quotas and settings are restored too
 	there   kadm.TopicDetails
 }
@@ -117,10 +117,10 @@ func (r *restoring) run(execute bool) error {
 	r.target = &admin{Client: kadm.NewClient(cl), raw: cl, env: e, timeoutMs: int32(min(e.timeout.Milliseconds(), 1<<31-1))}
 	defer r.target.close()
 	steps := []func(context.Context) error{r.listTopics}
-	for i := range r.backup.Topics { // all are looked at before anything is written
+	for i := range r.backup.Topics { // check all topics before writing anything
 		steps = append(steps, func(ctx context.Context) error { return r.check(ctx, &r.backup.Topics[i]) })
 	}
-	if execute && r.all { // the ACLs protect the records from the first one on
+	if execute && r.all { // ACLs go first, so that the records are never unprotected
 		steps = append(steps, r.restoreACLs, r.restoreQuotas, r.restoreSettings)
 	}
 	for i := 0; execute && i < len(r.backup.Topics); i++ {
@@ -186,7 +186,7 @@ func (r *restoring) restoreACLs(ctx context.Context) error {
 		bindings = append(bindings, acl.Binding{ResourceType: acl.ParseResourceType(row.ResourceType), ResourceName: row.ResourceName, PatternType: acl.ParsePatternType(row.PatternType),
 			Principal: row.Principal, Host: row.Host, Operation: acl.ParseOperation(row.Operation), Permission: acl.ParsePermission(row.Permission)})
 	}
-	// Those that deny come first, so that at no moment more is allowed than in the end.
+	// Create the deny ACLs first, so that the intermediate states never allow more than the final state.
 	slices.SortStableFunc(bindings, func(a, b acl.Binding) int { return bools(b.Permission == acl.Deny) - bools(a.Permission == acl.Deny) })
 	for some := range slices.Chunk(bindings, 1000) {
 		if err := r.target.createACLs(ctx, some); err != nil {
@@ -262,7 +262,8 @@ func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
 		err = r.restoreLimits(t, lifted)
 	}
 	if err == nil {
-		// Other producers may have written since the check. No group has read their records.
+		// Other producers may have written to the topic since the check. No group has read their records, so no group may
+		// resume past the first of them.
 		var inOrder int64
 		for _, n := range own {
 			inOrder += n
@@ -283,8 +284,8 @@ func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
 	return nil
 }
 
-// liftedLimits returns the settings that a new topic needs while its records are written. The records have passed the
-// limits of the topic when they were new, and perhaps compressed.
+// liftedLimits returns the relaxed limits that a new topic needs while its records are restored. The records met the topic's
+// limits when they were first produced, but they are older now, and they may have been compressed then.
 func (r *restoring) liftedLimits(t *savedTopic) map[string]string {
 	const batchOverhead = 256 // bytes, more than the headers of a batch and of a record
 	lifted := map[string]string{}
@@ -300,7 +301,7 @@ func (r *restoring) liftedLimits(t *savedTopic) map[string]string {
 	return lifted
 }
 
-// restoreLimits gives the settings of liftedLimits the values of the backup.
+// restoreLimits resets the settings that liftedLimits relaxed to their values in the backup.
 func (r *restoring) restoreLimits(t *savedTopic, lifted map[string]string) error {
 	var changes []configChange
 	for key := range lifted {

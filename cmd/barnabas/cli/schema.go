@@ -25,7 +25,7 @@ func schemaCommand() *command {
 	}}
 }
 
-// maxSchemaBytes is more than any registry takes.
+// maxSchemaBytes is larger than any schema that a registry accepts.
 const maxSchemaBytes = 16 << 20
 
 // schemaRow describes one version of a schema.
@@ -41,7 +41,7 @@ func newSchemaRow(s sr.SubjectSchema) schemaRow {
 	return schemaRow{s.Subject, s.Version, s.ID, s.Type.String(), s.Schema.Schema}
 }
 
-// registryFlag is where the registry is.
+// registryFlag adds the flag for the address of the schema registry.
 func registryFlag(f *flagSet, url *string) {
 	f.string(url, "registry", 'r', "URL", "address of the schema registry (BARNABAS_REGISTRY); default: that of the cluster")
 }
@@ -266,7 +266,8 @@ func addToken(r *http.Request, mechanism sasl.Mechanism) error {
 
 var errNoRegistry = &failure{what: "the cluster has no schema registry", why: "no broker has barnabas.http.listeners for this client", do: "--registry or BARNABAS_REGISTRY names another one."}
 
-// registries returns the URLs of the cluster's own registry, from the settings of the brokers. A client that uses TLS sends its password nowhere without.
+// registries returns the URLs of the cluster's own registry, from the settings of the brokers. If the client uses TLS, only
+// HTTPS URLs are returned, so that its password is never sent unencrypted.
 func (a *admin) registries(ctx context.Context, encrypted bool) (urls []string, err error) {
 	const key = "barnabas.http.listeners"
 	brokers, err := a.ListBrokers(ctx)

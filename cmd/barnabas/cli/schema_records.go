@@ -15,8 +15,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/serde"
 )
 
-// schemaReader turns the keys and values of consume into JSON if they name a schema. Other binary data can look like that, so
-// what cannot be read stays as it is. The registry is looked for when the first record needs it.
+// schemaReader converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
+// can look the same, so anything that cannot be decoded is left unchanged. The registry is located when the first record
+// needs it.
 type schemaReader struct {
 	e        *env
 	url      string // of --registry or BARNABAS_REGISTRY
@@ -25,8 +26,8 @@ type schemaReader struct {
 	warned   bool
 }
 
-// decode returns the JSON of a key or a value and the id of its schema; nil if it stays as it is. It fails only if a registry
-// that the user has named cannot be used.
+// decode returns the JSON form of a key or value and the id of its schema, or nil if the data is to be shown unchanged. It
+// fails only if the user has named a registry and that registry cannot be used.
 func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int, error) {
 	id, ok := serde.ID(data)
 	if !ok || s.isAbsent {
@@ -69,8 +70,8 @@ func (s *schemaReader) warn(r *kgo.Record, err error) {
 	s.warned = true
 }
 
-// around returns a function like write that shows keys and values with schemas as JSON. With -o json they are added to the
-// bytes, so that produce --json still writes the same record.
+// around wraps write, so that keys and values that have a schema are shown as JSON. With -o json the decoded form is printed
+// in addition to the raw bytes, so that produce --json can still write the same record.
 func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
 	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
 		var j recordJSON
@@ -106,7 +107,7 @@ func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), s
 type schemaWriter struct {
 	url                    string
 	keySchema, valueSchema string // as the flags name them
-	message                string // of Protobuf, for values
+	message                string // name of the Protobuf message type of the values
 
 	keys, values *serde.Codec // nil without a schema
 }
@@ -148,7 +149,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 	})
 }
 
-// encode replaces the JSON in a record.
+// encode replaces the JSON key and value of a record with their encodings under the schemas.
 func (w *schemaWriter) encode(r *kgo.Record) (err error) {
 	if w.keys != nil && r.Key != nil {
 		if r.Key, err = w.keys.Encode(r.Key, ""); err != nil {

@@ -19,7 +19,7 @@ const (
 	scramDefaultIterations = 4096
 )
 
-// parseScramMechanism reads a name; 0 if it is none.
+// parseScramMechanism parses the name of a SCRAM mechanism. It returns 0 for any other name.
 func parseScramMechanism(name string) kadm.ScramMechanism {
 	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		if m.String() == strings.ToUpper(name) {
@@ -67,8 +67,8 @@ func (a *admin) scramUsers(ctx context.Context, names ...string) ([]scramCredent
 	return list, errors.Join(errs...)
 }
 
-// setScram sets a user's password for some mechanisms and removes that of others. Each needs a
-// request of its own, because brokers accept a user only once in a request.
+// setScram sets a user's password for some mechanisms and deletes it for others. Each change needs its own request, because
+// brokers allow a user to appear only once per request.
 func (a *admin) setScram(ctx context.Context, user string, set []scramUpsertion, remove []kadm.ScramMechanism) error {
 	for _, m := range remove {
 		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()

@@ -12,7 +12,7 @@ func comparePartitions(topicA string, a int32, topicB string, b int32) int {
 	return cmp.Or(cmp.Compare(topicA, topicB), cmp.Compare(a, b))
 }
 
-// bools counts what is true.
+// bools returns how many of its arguments are true.
 func bools(list ...bool) (n int) {
 	for _, b := range list {
 		if b {

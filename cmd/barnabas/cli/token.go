@@ -57,7 +57,7 @@ func newDelegationToken(t kadm.DelegationToken) delegationToken {
 		Issued: t.IssueTimestamp.UnixMilli(), Expires: t.ExpiryTimestamp.UnixMilli(), Max: t.MaxTimestamp.UnixMilli()}
 }
 
-// milliseconds is the longest duration for numbers that are longer.
+// milliseconds converts n milliseconds to a Duration, capped so that it does not overflow.
 func milliseconds(n int64) time.Duration {
 	return time.Duration(min(n, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
@@ -73,7 +73,7 @@ func (a *admin) createToken(ctx context.Context, owner, renewers []kadm.Principa
 	return newDelegationToken(t), failed(err, "cannot create a token")
 }
 
-// describeTokens returns the tokens that may be seen, of some owners or of all.
+// describeTokens returns the tokens that the caller may see. If owners are given, it returns only their tokens.
 func (a *admin) describeTokens(ctx context.Context, owners []kadm.Principal) ([]delegationToken, error) {
 	described, err := a.DescribeDelegationTokens(ctx, owners...)
 	list := []delegationToken{}
@@ -89,7 +89,7 @@ func (a *admin) renewToken(ctx context.Context, hmac []byte, periodMs int64) (ex
 	return at.UnixMilli(), failed(err, "cannot renew the token")
 }
 
-// expireToken sets a token's end; a negative period is now.
+// expireToken sets when a token expires. A negative period expires it immediately.
 func (a *admin) expireToken(ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error) {
 	at, err := a.ExpireDelegationToken(ctx, hmac, milliseconds(periodMs))
 	return at.UnixMilli(), failed(err, "cannot expire the token")

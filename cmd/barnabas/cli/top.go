@@ -18,10 +18,10 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// minTopInterval keeps a large cluster from working for top all the time.
+// minTopInterval keeps top from putting constant load on a large cluster.
 const minTopInterval = 500 * time.Millisecond
 
-// topSample is what a cluster does at a moment, or since the sample before.
+// topSample is the state of a cluster at one moment, with rates since the previous sample.
 type topSample struct {
 	Time       time.Time  `json:"time"`
 	ClusterID  string     `json:"clusterId"`
@@ -75,7 +75,7 @@ func (e *env) top(interval time.Duration, times int) error {
 			return err
 		})
 		if e.ctx.Err() != nil {
-			return nil // as one ends it
+			return nil // an interrupt is the normal way to end top
 		}
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
 		return nil, failed(err, "cannot list offsets")
 	}
-	starts, _ := a.ListStartOffsets(ctx) // the numbers of records are less exact without
+	starts, _ := a.ListStartOffsets(ctx) // without these, the record counts are only less accurate
 	now.addTopics(starts, before)
 	if err := a.addGroups(ctx, now, before); err != nil {
 		return nil, err
@@ -169,7 +169,8 @@ func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
 	return nil
 }
 
-// showTop writes a sample: on a terminal in place of the one before, else after it. -o json writes one line for each.
+// showTop prints a sample. On a terminal it replaces the previous sample; otherwise it follows it. With -o json each sample
+// is one line.
 func (e *env) showTop(s *topSample, once bool) error {
 	if e.output == "json" {
 		enc := json.NewEncoder(e.stdout)
@@ -189,7 +190,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 	}
 	text := screen.String()
 	if clear {
-		text = "\x1b[H\x1b[J" + cutLines(text, lines-1, columns) // from the upper left corner on
+		text = "\x1b[H\x1b[J" + cutLines(text, lines-1, columns) // move the cursor to the top left and clear the screen
 	}
 	_, err := io.WriteString(e.stdout, text)
 	return err
@@ -240,7 +241,7 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	return groups.writeTo(w)
 }
 
-// rateText writes a rate with one digit behind the point while it is small.
+// rateText formats a rate, with one decimal place if it is small.
 func rateText(rate float64) string {
 	if rate > -10 && rate < 10 && rate != 0 {
 		return fmt.Sprintf("%.1f", rate)

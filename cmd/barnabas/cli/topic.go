@@ -133,7 +133,7 @@ func topicCreateCommand() *command {
 	}
 }
 
-// createTopics asks for topics that are alike, and returns the answer about each.
+// createTopics creates topics that share the same settings, and returns the result for each.
 func (a *admin) createTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32, configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
@@ -173,7 +173,8 @@ func (a *admin) addPartitions(ctx context.Context, names []string, partitions in
 	return resp.Topics, nil
 }
 
-// assignments reads 0:1,1:2: the brokers of each partition, partitions parted by commas.
+// assignments parses a replica assignment such as 0:1,1:2. Commas separate the partitions, and colons separate the brokers
+// of a partition.
 func assignments(s string) ([][]int32, error) {
 	var all [][]int32
 	for _, partition := range splitList(s) {

@@ -106,7 +106,7 @@ func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
 }
 
-// offsetsAt lists the offsets at a place that has a name, or at a time.
+// offsetsAt lists the offsets at a named position, such as "earliest" or "latest", or at a time.
 func (a *admin) offsetsAt(ctx context.Context, at string, names []string) (kadm.ListedOffsets, error) {
 	var listed kadm.ListedOffsets
 	var err error
@@ -150,7 +150,7 @@ func (a *admin) ListOffsetsAfterMilli(ctx context.Context, ms int64, topics ...s
 	return withErrors(a.Client.ListOffsetsAfterMilli(ctx, ms, topics...))
 }
 
-// withErrors turns the errors of parts of a listing into errors of their partitions.
+// withErrors converts the errors of the individual broker requests behind a listing into errors of the affected partitions.
 func withErrors(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	var parts *kadm.ShardErrors
 	if !errors.As(err, &parts) || parts.AllFailed {

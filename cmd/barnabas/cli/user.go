@@ -52,7 +52,7 @@ func hasUser(list []scramCredential, name string) bool {
 	return slices.ContainsFunc(list, func(c scramCredential) bool { return c.User == name })
 }
 
-// scramFlags are those of create and password.
+// scramFlags are the flags of the commands user create and user password.
 type scramFlags struct {
 	mechanisms []string
 	iterations int32
@@ -68,7 +68,7 @@ func (s *scramFlags) flags(f *flagSet, otherwise string) {
 
 const userIterations = 8192
 
-// upsertions are what the flags ask for, by the mechanisms given.
+// upsertions returns one credential for each of the mechanisms, with the iteration count from the flags.
 func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password string) ([]scramUpsertion, error) {
 	n := int(s.iterations)
 	if n == 0 {
@@ -162,7 +162,7 @@ func userPasswordCommand() *command {
 	}
 }
 
-// plainIterations is about a tenth of a second at a user's first login.
+// plainIterations makes hashing take about a tenth of a second at a user's first login.
 const plainIterations = 210_000
 
 func userHashCommand() *command {
@@ -210,8 +210,8 @@ take the hash for the password.`,
 	}
 }
 
-// setPassword reads a password and sets it. Reading may take a person long: the wait for
-// the cluster begins after it.
+// setPassword reads a password and sets it. The user may take a long time to type it, so the request timeout starts
+// afterwards.
 func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scramFlags, did string) error {
 	password, made, err := s.password.read(e, user)
 	if err != nil {
@@ -243,8 +243,7 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 	return e.done(result, lines...)
 }
 
-// warnOfEavesdroppers warns before something as good as a password goes over a network in
-// the clear.
+// warnOfEavesdroppers prints a warning before a password-equivalent secret is sent over the network unencrypted.
 func (e *env) warnOfEavesdroppers() {
 	if e.conf == nil || e.conf.TLS != nil {
 		return

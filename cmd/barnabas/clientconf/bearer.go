@@ -26,9 +26,9 @@ const (
 	extensionsPrefix = "extension_"
 )
 
-// bearer makes OAUTHBEARER. The token comes, as in Java, from a file (an endpoint URL that
-// begins with file:), from an issuer's token endpoint with the login module's clientId and
-// clientSecret, or, for brokers that take unsigned tokens, from the login module itself.
+// bearer returns the OAUTHBEARER mechanism. As in Java, the token has one of three sources: a file (an endpoint URL that
+// begins with file:); an issuer's token endpoint, using the login module's clientId and clientSecret; or the login module
+// itself, for brokers that accept unsigned tokens.
 func (r *reader) bearer() (sasl.Mechanism, error) {
 	l, err := r.login(bearerModule)
 	if err != nil {
@@ -112,11 +112,11 @@ func (l login) unsecuredToken(now time.Time) (string, error) {
 // tokenEndpoint asks an issuer for tokens by the client credentials grant (RFC 6749 §4.4).
 type tokenEndpoint struct {
 	url, id, secret, scope string
-	transport              http.RoundTripper // nil is the system's
-	encodes                bool              // id and secret, which RFC 6749 asks for and Java does not do by default
+	transport              http.RoundTripper // nil means http.DefaultTransport
+	encodes                bool              // URL-encode id and secret; RFC 6749 requires it, but Java does not by default
 }
 
-// fetch asks once. No error shows what the endpoint answered: it may be anything.
+// fetch requests a token once. Errors never include the body of the response, which could contain anything.
 func (e *tokenEndpoint) fetch(ctx context.Context) (string, error) {
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if e.scope != "" {

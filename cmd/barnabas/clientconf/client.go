@@ -26,13 +26,13 @@ type Client struct {
 	Protocol         config.SecurityProtocol
 	TLS              *tls.Config    // nil without TLS
 	Mechanism        sasl.Mechanism // nil without SASL
-	User, Password   string         // of PLAIN or SCRAM, for servers that take the same users by HTTP; empty with other mechanisms
-	// Dial opens a connection that is logged in already; TLS and Mechanism are nil then. See AsNode.
+	User, Password   string         // set for PLAIN and SCRAM only, to log in to HTTP servers that have the same users
+	// Dial, if set, opens a connection that is already authenticated. TLS and Mechanism are then nil. See AsNode.
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Warnings []string
 }
 
-// Options say where files and the environment are.
+// Options configure how the environment is read.
 type Options struct {
 	Getenv func(string) string // os.Getenv
 }
@@ -48,7 +48,7 @@ var knownKeys = []string{"bootstrap.servers", "client.id", "request.timeout.ms",
 // Known reports whether the key has an effect here.
 func Known(key string) bool { return slices.Contains(knownKeys, key) }
 
-// reader is the properties while they are read.
+// reader holds the properties while they are being parsed.
 type reader struct {
 	values map[string]string
 	getenv func(string) string
@@ -73,7 +73,7 @@ func Load(path string, more []config.Property, o Options) (*Client, error) {
 	return c, err
 }
 
-// Parse reads properties; of a key that is there twice the last counts.
+// Parse builds a Client from properties. If a key appears twice, the last value wins.
 func Parse(props []config.Property, o Options) (*Client, error) {
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv

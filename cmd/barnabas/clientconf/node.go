@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 )
 
-// AsNode returns the settings with which the broker of this configuration connects to the others: its listener for
-// brokers, its certificate, its login, or the secret of the cluster. bootstrap.servers has this broker first, and then
+// AsNode returns the settings with which the broker with this configuration connects to other brokers: the inter-broker
+// listener, and the broker's certificate, login or cluster secret. bootstrap.servers lists this broker first, followed by
 // the other nodes that the configuration names.
 func AsNode(c *config.Config) (*Client, error) {
 	b := c.Broker()

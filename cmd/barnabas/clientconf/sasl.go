@@ -111,7 +111,7 @@ func (l login) credentials() (user, password string, err error) {
 	return user, password, nil
 }
 
-// kerberos makes GSSAPI.
+// kerberos returns the GSSAPI mechanism.
 func (r *reader) kerberos() (sasl.Mechanism, error) {
 	l, err := r.login(kerberosModule)
 	if err != nil {

@@ -31,7 +31,8 @@ Runs a cluster on this machine until it is interrupted. Its data stays, and is u
 // secretName is the file in the cluster's directory that has its secret.
 const secretName = "cluster.secret"
 
-// defaultDir returns the directory of a cluster without --dir. Any user of the machine could have made it.
+// defaultDir returns the directory of a cluster when --dir is not given. Any user of the machine could have created it, so
+// callers must check its owner.
 func defaultDir() string { return filepath.Join(os.TempDir(), "barnabas-dev-cluster") }
 
 type cluster struct {

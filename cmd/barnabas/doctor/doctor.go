@@ -19,9 +19,9 @@ import (
 
 // Options of an examination.
 type Options struct {
-	Load    config.Options // of the configuration
+	Load    config.Options // how to load the configuration
 	Offline bool           // ask no other machine: no KDC, no issuer, no name server
-	Import  bool           // the start is to convert data directories of Apache Kafka
+	Import  bool           // the broker would be started with --import, to convert Apache Kafka's directories
 	System  System
 }
 
@@ -33,7 +33,7 @@ type examination struct {
 	Report
 
 	hostName string // of this machine
-	running  bool   // a broker has the port of a listener: it may be this one
+	running  bool   // a broker, possibly this one, already runs on the port of a listener
 }
 
 // Examine looks at a configuration.
@@ -73,7 +73,7 @@ func Examine(ctx context.Context, o Options) *Report {
 	return &x.Report
 }
 
-// configuration loads the configuration, which is checked whole by that.
+// configuration loads the configuration, which also validates all of it.
 func (x *examination) configuration() {
 	c, notes, err := config.Check(x.o.Load)
 	var problems config.Problems
@@ -103,7 +103,7 @@ func (x *examination) configuration() {
 	x.add("configuration", OK, "", "the configuration is valid")
 }
 
-// fileMode warns of a file with secrets that others may read.
+// fileMode warns if the configuration file holds secrets and other users can read it.
 func (x *examination) fileMode() {
 	info, err := x.s.Stat(x.o.Load.File)
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
@@ -117,7 +117,7 @@ func (x *examination) fileMode() {
 	}
 }
 
-// secretInFile reports whether the key stands in the file, plain or for a listener.
+// secretInFile reports whether the configuration sets the key, either directly or with a listener prefix.
 func (x *examination) secretInFile(key string) bool {
 	if x.c.IsSet(key) {
 		return true
@@ -137,8 +137,8 @@ func (x *examination) secretInFile(key string) bool {
 	return false
 }
 
-// adminPort reports a problem if the configured address of the administration port cannot be
-// bound. It does not check the default address: a broker that cannot bind that starts without.
+// adminPort reports a problem if the configured address of the administration port cannot be bound. It does not check the
+// default address, because a broker that cannot bind the default address starts without the port.
 func (x *examination) adminPort(ctx context.Context) {
 	const key = "barnabas.admin.listener"
 	address := x.c.Broker().AdminListener
@@ -167,7 +167,7 @@ func (x *examination) files() {
 func (x *examination) acls() {
 	a := x.c.Broker().Authorization
 	if a.ClassName == "" {
-		return // the weaknesses say so
+		return // Examine has already reported this as a security weakness
 	}
 	users, err := acl.ParseSuperUsers(a.SuperUsers)
 	if err != nil {
@@ -194,7 +194,7 @@ func (x *examination) acls() {
 
 const (
 	lowSpaceBytes = 1 << 30
-	lowSpaceParts = 20 // less than a twentieth
+	lowSpaceParts = 20 // space is also low if less than 1/20 of the disk is free
 )
 
 // storage checks the data directories.
@@ -241,7 +241,7 @@ func (x *examination) storage() {
 	}
 }
 
-// durability says what a power cut can take.
+// durability reports whether a power failure can lose acknowledged records.
 func (x *examination) durability() {
 	const key = "barnabas.durable"
 	switch value, _ := x.c.Value(key); value {

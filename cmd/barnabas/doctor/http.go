@@ -23,7 +23,7 @@ func (x *examination) httpListeners(ctx context.Context) {
 }
 
 func (x *examination) httpListener(ctx context.Context, key string, l config.Listener) {
-	if !x.running && l.Port != 0 { // else the broker that runs has the port
+	if !x.running && l.Port != 0 { // a running broker already holds the port
 		if err := x.s.Listen(ctx, address(l)); err != nil {
 			x.add("listener", Problem, "Take another port.", "%s: %s cannot be bound: %v", key, address(l), err)
 		}

@@ -52,12 +52,11 @@ func (x *examination) listener(ctx context.Context, l config.Listener) {
 	}
 }
 
-// noUsers reports whether the listener's PlainLoginModule, if it stands in the configuration,
-// names no user.
+// noUsers reports whether the listener's PlainLoginModule is defined in the configuration and has no users.
 func (x *examination) noUsers(l config.Listener) bool {
 	entries, err := x.c.JAASOf(l.Name, "PLAIN", nil)
 	if err != nil {
-		return false // it stands in a file
+		return false // the module is defined in a separate JAAS file
 	}
 	for _, e := range entries {
 		for _, o := range e.Options {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Status is how a check came out.
+// Status is the outcome of a check.
 type Status string
 
 // The statuses.
@@ -29,7 +29,7 @@ type Check struct {
 // Client is what a client of one listener needs.
 type Client struct {
 	Listener         string   `json:"listener"`
-	Address          string   `json:"address"` // what clients are told
+	Address          string   `json:"address"` // the advertised address
 	SecurityProtocol string   `json:"securityProtocol"`
 	Mechanisms       []string `json:"mechanisms,omitempty"`
 	Certificate      string   `json:"clientCertificate,omitempty"` // none, requested or required
@@ -46,7 +46,7 @@ func (r *Report) add(area string, status Status, do, format string, args ...any)
 	r.Checks = append(r.Checks, Check{area, status, fmt.Sprintf(format, args...), do})
 }
 
-// Count is how many checks came out so.
+// Count returns the number of checks with status s.
 func (r *Report) Count(s Status) (n int) {
 	for _, c := range r.Checks {
 		if c.Status == s {

@@ -20,14 +20,14 @@ type System struct {
 	Listen func(ctx context.Context, address string) error
 	// Resolve looks a host name up.
 	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Probe asks an address what it speaks.
+	// Probe finds out which protocol the server at an address speaks.
 	Probe func(ctx context.Context, address string) (probe.Result, error)
 	// Connect logs in at the controller listener of another node.
 	Connect func(ctx context.Context, dialer *interbroker.Dialer, address string) error
 	Stat    func(path string) (fs.FileInfo, error)
 	// Writable reports whether this process may write to a directory that exists.
 	Writable func(dir string) bool
-	// Free is the room on the file system of a directory.
+	// Free returns the free and total space of the file system that holds a directory.
 	Free func(dir string) (freeBytes, totalBytes uint64, err error)
 	// MaxFiles is how many files and connections this process may have open.
 	MaxFiles func() (uint64, error)

@@ -131,7 +131,7 @@ func (c *command) plan(ctx context.Context) error {
 	return nil
 }
 
-// copy writes the copy, and looks again whether it is still what ZooKeeper has.
+// copy writes a local copy of the metadata, and then reads ZooKeeper again to check that nothing changed during the copy.
 func (c *command) copy(ctx context.Context) error {
 	m, err := c.readStopped(ctx)
 	if err != nil {

@@ -108,7 +108,7 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 	default:
 		next := apache[0]
 		if next == m.Controller && len(apache) > 1 {
-			next = apache[1] // the controller last, so that it changes once
+			next = apache[1] // replace the controller last, so that the role moves only once
 		}
 		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, start Barnabas with the same server.properties and data directories, and ask again.\n", next)
 		if n := counts[next].alone; n > 0 {

@@ -17,8 +17,9 @@ import (
 // reasons. The broker can then read the files that the process writes. And the owner of the directory could replace a file in it by a
 // link to a file of root: a process with root's rights would overwrite that file or change its owner.
 //
-// If the directory belongs to root, the nearest directory or link above it counts that does not: its owner could replace all that is
-// below. If everything is root's, nothing changes. The change cannot be undone.
+// If the directory belongs to root, Become uses the owner of the nearest parent directory or link that does not, because
+// that user could replace everything below it. If root owns all of them, nothing changes. The change of user cannot be
+// undone.
 func Become(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -27,7 +28,7 @@ func Become(dir string) error {
 	if err != nil {
 		return err
 	}
-	target, err := filepath.EvalSymlinks(path) // root's links may lead below directories of others
+	target, err := filepath.EvalSymlinks(path) // a link owned by root may point into another user's directory
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func uidOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) 
 
 func become(uid, gid int) error {
 	groups := []int{gid}
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil { // key stores may be readable by one of them
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil { // key stores may be readable only through one of the user's groups
 		ids, _ := u.GroupIds()
 		for _, id := range ids {
 			if n, err := strconv.Atoi(id); err == nil {

@@ -4,5 +4,5 @@ package owner
 // Become does nothing: Windows has no root, and new files inherit the access rights of their directory.
 func Become(string) error { return nil }
 
-// IsOwn reports true without a look: on Windows each user has a temporary directory of its own.
+// IsOwn always reports true, because on Windows each user has a private temporary directory.
 func IsOwn(string) bool { return true }

@@ -1,6 +1,5 @@
-// Package probe asks an address what a client has to bring: whether it speaks Kafka's
-// protocol at all, in plaintext or over TLS, and which SASL mechanisms it wants. It logs in
-// nowhere and shows no certificate.
+// Package probe finds out what a client needs to connect to an address: whether the server speaks Kafka's protocol at all,
+// whether it uses TLS, and which SASL mechanisms it accepts. It never logs in and never presents a certificate.
 package probe
 
 import (
@@ -27,7 +26,7 @@ type Result struct {
 	SASL       bool
 	Mechanisms []string // of SASL, as the broker lists them
 
-	// Of TLS: whether the server asked for a certificate.
+	// With TLS: whether the server asked for a client certificate, and whether it requires one.
 	ClientCertAsked      bool
 	ClientCertIsRequired bool
 }
@@ -64,7 +63,7 @@ func (r *Result) String() string {
 	return s.String()
 }
 
-// answerMaxBytes is far above any answer to what is asked here.
+// answerMaxBytes is much larger than any response to the requests that the probe sends.
 const answerMaxBytes = 1 << 20
 
 // Ask finds out what listens on the address. An error means that nothing does, or that ctx ended.
@@ -77,7 +76,7 @@ func Ask(ctx context.Context, address string) (Result, error) {
 	return r, err
 }
 
-// patience bounds one attempt: an address of something else may say nothing at all.
+// patience limits one attempt, because a server for another protocol may never answer.
 const patience = 3 * time.Second
 
 // attempt connects once. Only a failed connect is an error; a conversation that fails
@@ -96,14 +95,14 @@ func attempt(ctx context.Context, address string, useTLS bool, r *Result) error 
 		host, _, _ := net.SplitHostPort(address)
 		t := tls.Client(c, &tls.Config{
 			ServerName:         host,
-			InsecureSkipVerify: true, // to look, not to trust: nothing is sent that is worth anything
+			InsecureSkipVerify: true, // the probe only inspects the server and sends nothing secret
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 				r.ClientCertAsked = true
 				return &tls.Certificate{}, nil
 			},
 		})
 		if err := t.HandshakeContext(ctx); err != nil {
-			// Before TLS 1.3 the want of a certificate ends the handshake.
+			// Before TLS 1.3, a missing client certificate makes the handshake fail.
 			if r.ClientCertAsked {
 				r.TLS, r.ClientCertIsRequired = true, true
 			}
@@ -114,7 +113,7 @@ func attempt(ctx context.Context, address string, useTLS bool, r *Result) error 
 	}
 	if err := r.converse(c); err != nil && r.ClientCertAsked {
 		var op *net.OpError
-		r.ClientCertIsRequired = errors.As(err, &op) && op.Op == "remote error" // an alert: in TLS 1.3 it comes late
+		r.ClientCertIsRequired = errors.As(err, &op) && op.Op == "remote error" // in TLS 1.3 the alert comes after the handshake
 	}
 	return nil
 }
@@ -155,7 +154,7 @@ func ask(out io.Writer, in io.Reader, req kmsg.Request, resp kmsg.Response) erro
 	if size < 4 || size > answerMaxBytes || binary.BigEndian.Uint32(head[4:]) != correlationID {
 		return fmt.Errorf("the answer begins with % x, which is not Kafka's", head)
 	}
-	var body bytes.Buffer // grows with what comes, not with what is announced
+	var body bytes.Buffer // grows with the bytes received, not with the announced size
 	if _, err := io.CopyN(&body, in, int64(size)-4); err != nil {
 		return err
 	}

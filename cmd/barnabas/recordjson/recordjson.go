@@ -1,5 +1,5 @@
-// Package recordjson writes the records that brokers keep in logs of their own as JSON, as
-// kafka-dump-log.sh of Apache Kafka shows them. tables_gen.go has their fields. Nothing here keeps state.
+// Package recordjson formats the records of the brokers' internal logs as JSON, the way Apache Kafka's kafka-dump-log.sh
+// shows them. Their fields are defined in tables_gen.go. The package keeps no state.
 package recordjson
 
 import (
@@ -27,7 +27,7 @@ const (
 	Transactions               // __transaction_state
 	Shares                     // __share_group_state
 	Metadata                   // __cluster_metadata
-	Control                    // control records there
+	Control                    // control records in __cluster_metadata
 	member                     // what members of a classic group send to each other
 )
 
@@ -41,7 +41,7 @@ type id struct {
 // ErrUnknown says that no record has this type.
 var ErrUnknown = errors.New("unknown type of record")
 
-// Append writes the key or the value of a record. b begins behind type and version.
+// Append appends the key or the value of a record to dst as JSON. b holds the bytes that follow the type and version.
 func Append(dst []byte, family Family, kind int16, key bool, version int16, b []byte) ([]byte, error) {
 	m, ok := records[id{family, kind, key}]
 	if !ok {
@@ -76,11 +76,12 @@ type writer struct {
 	version  int16
 	flexible bool
 	err      error // of a tagged field
-	// fromConsumers: the bytes of a classic group's members are those of a consumer.
+	// fromConsumers is true if the classic group has the protocol type "consumer", so that the subscriptions and assignments
+	// of its members can be decoded.
 	fromConsumers bool
 }
 
-// fields writes a struct. Tagged fields stand where the definition has them.
+// fields writes a struct. Tagged fields are written in the order of the definition, not in the order on the wire.
 func (w *writer) fields(dst []byte, r *protocol.Reader, fields []schema.Field) []byte {
 	texts := make([][]byte, len(fields))
 	for i := range fields {

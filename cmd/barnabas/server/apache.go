@@ -29,12 +29,12 @@ type apacheControllers struct {
 	store     *kraftstore.Store // nil until it is open
 }
 
-// findOutTimeout bounds the question to one controller.
+// findOutTimeout limits the time for asking one controller whether it is Apache's or ours.
 const findOutTimeout = 5 * time.Second
 
-// findApache asks the controllers that the configuration names whose they are. It waits until one answers, because the
-// same server.properties fits both kinds of clusters. The result is nil if they are Barnabas nodes, or if there is nothing
-// to ask.
+// findApache finds out whether the configured controllers run Apache Kafka or Barnabas. It waits until one of them answers,
+// because the same server.properties is valid for both kinds of cluster. It returns nil if they are Barnabas nodes, or if
+// the configuration leaves no doubt.
 func findApache(ctx context.Context, c *config.Config, logger *slog.Logger) (*apacheControllers, error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
@@ -80,7 +80,7 @@ func findApache(ctx context.Context, c *config.Config, logger *slog.Logger) (*ap
 func (a *apacheControllers) dial(ctx context.Context, address string) (kraftstore.Conn, error) {
 	conn, err := a.dialer.Connect(ctx, address)
 	if err != nil {
-		return nil, err // not a nil *interbroker.Conn, which is no nil kraftstore.Conn
+		return nil, err // a nil *interbroker.Conn would be a non-nil kraftstore.Conn
 	}
 	return conn, nil
 }
@@ -138,7 +138,8 @@ func (s *Server) openApache(ctx context.Context, c *config.Config, schema metada
 		return fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(s.apache.addresses, ", "), err)
 	}
 	s.apache.store, s.store = opened, opened
-	// controller.quorum.bootstrap.servers has no ids, and the controllers do not compare them either.
+	// Check the id again against the actual voters: controller.quorum.bootstrap.servers has no ids, and the controllers do
+	// not check for this conflict themselves.
 	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == s.logs.NodeID() }) {
 		return errSameID
 	}

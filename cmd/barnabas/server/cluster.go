@@ -19,7 +19,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// cluster is how nodes reach each other; nil if this node has no controller listener and follows no controller.
+// cluster holds this node's connections to the other nodes. Server.cluster is nil if this node has no controller listener
+// and follows no controller.
 type cluster struct {
 	network   *interbroker.Network
 	address   string // where others reach this node
@@ -61,13 +62,13 @@ func (s *laterStore) AlterUserScramCredentials(context.Context, []metadata.Scram
 	return nil, protocol.ErrNotController
 }
 
-// RemoveDelegationToken implements security.Store. The broker removes those that have expired.
+// RemoveDelegationToken implements security.Store. It always refuses, because removing expired tokens is the broker's job.
 func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 	return protocol.ErrNotController
 }
 
-// joinCluster opens the controller listener, if the configuration has one. A node that is the only voter
-// opens it too: brokers without a vote connect to it, and their addresses are not in its configuration.
+// joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
+// because non-voting brokers may connect to it, and its configuration does not list them.
 func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*cluster, error) {
 	b := c.Broker()
 	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
@@ -138,8 +139,8 @@ func (c *cluster) opened(store *raftstore.Store) {
 	}
 }
 
-// followControllers connects a node that is not a controller to the controllers. It has no controller listener,
-// so no node connects to it there.
+// followControllers connects a node that is not a controller to the controllers. Such a node has no controller listener, so
+// it only makes outgoing connections.
 func (s *Server) followControllers(c *config.Config) (*cluster, error) {
 	m := &c.Broker().Metadata
 	secret, err := interbroker.ClusterSecret(c.Broker())

@@ -51,7 +51,8 @@ func (a *controllerAccess) authorize(p auth.Principal, address netip.Addr) error
 	if a.acls == nil {
 		return nil
 	}
-	complete := a.complete.Load() // before the decision
+	// Load this first. Otherwise the ACLs could become complete after a decision that used incomplete ones.
+	complete := a.complete.Load()
 	d := a.acls.Authorize(p, address, acl.ClusterAction, acl.Cluster())
 	switch {
 	case d.Reason == acl.SuperUser:
@@ -64,8 +65,8 @@ func (a *controllerAccess) authorize(p auth.Principal, address netip.Addr) error
 	return nil
 }
 
-// follow copies the ACLs of the store from now on, and calls changed after each change of them. Only when the store has caught up
-// with the cluster is the copy complete.
+// follow starts copying the ACLs from the store, and calls changed whenever they change. The copy is marked complete only
+// after the store has caught up with the cluster.
 func (a *controllerAccess) follow(store *raftstore.Store, changed func()) {
 	if a.acls == nil {
 		return

@@ -15,11 +15,10 @@ type resolver interface {
 	LookupAddr(ctx context.Context, address string) ([]string, error)
 }
 
-// resolveTimeout is how long a start waits for name servers that do not answer.
+// resolveTimeout is how long startup waits for name servers that do not answer.
 const resolveTimeout = 3 * time.Second
 
-// HostName returns this machine's full name, which clients are told for listeners without an
-// address of their own.
+// HostName returns this machine's fully qualified name, which is advertised for listeners that have no host of their own.
 func HostName(ctx context.Context) string {
 	name, err := os.Hostname()
 	if err != nil || name == "" {
@@ -30,8 +29,8 @@ func HostName(ctx context.Context) string {
 	return fullName(ctx, net.DefaultResolver, name)
 }
 
-// fullName looks the name up and its address back, as Java's getCanonicalHostName does. The name
-// stays as it is if that leads to no name with a domain, or to one of another machine.
+// fullName resolves the name and then does a reverse lookup of its address, as Java's getCanonicalHostName does. It returns
+// the name unchanged if the reverse lookup yields no qualified name that resolves to the same address.
 func fullName(ctx context.Context, r resolver, name string) string {
 	if strings.Contains(name, ".") {
 		return name

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 )
 
-// readKRaft reads the metadata log that an Apache Kafka node has left in a directory; nil if there is none, or
-// nothing in it.
+// readKRaft reads the metadata log that an Apache Kafka node has left in a directory. It returns nil if the log is missing
+// or empty.
 func readKRaft(dir string) (*kraftimport.Metadata, error) {
 	dir = filepath.Join(dir, kraftimport.DirName)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -30,9 +30,9 @@ func readKRaft(dir string) (*kraftimport.Metadata, error) {
 	return m, nil
 }
 
-// importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller
-// now, it must have been the only one before. One of several controllers may lack records that were committed, or have
-// records that never were.
+// importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller now,
+// it must also have been the only one before: the log of one controller out of several may lack committed records, or
+// contain uncommitted ones.
 func (s *Server) importKRaft(dir string, read func() (*kraftimport.Metadata, error)) ([]metadata.Record, error) {
 	m, err := read()
 	if m == nil || err != nil {
@@ -46,8 +46,8 @@ func (s *Server) importKRaft(dir string, read func() (*kraftimport.Metadata, err
 	return slices.DeleteFunc(m.Records, isUnknownFeature), nil
 }
 
-// isUnknownFeature reports whether a record has the level of a feature that this program does not have. No broker could
-// register while that is finalized.
+// isUnknownFeature reports whether a record sets the level of a feature that this program does not support. No broker could
+// register while such a feature is finalized.
 func isUnknownFeature(r metadata.Record) bool {
 	feature, ok := r.(*metadata.FeatureRecord)
 	return ok && !slices.ContainsFunc(broker.SupportedFeatures(), func(f metadata.FeatureRange) bool { return f.Name == feature.Name })

@@ -13,11 +13,10 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
-// MetadataDir returns the directory of the metadata store, or the one to create it in if this is a
-// new broker. By default it is the first of log.dirs, but a store in another of them is found too,
-// so that their order may change. If this broker had a store that is not in its place, MetadataDir
-// returns an error that tells where the store is or was: a new one would not know the broker's
-// topics, users and ACLs.
+// MetadataDir returns the directory of the metadata store or, for a new broker, the directory to create it in. The default
+// is the first of log.dirs, but a store in any of them is found, so their order may change. If this broker had a store and
+// it is not where it is expected, MetadataDir returns an error that says where the store is or was. Creating a new store
+// instead would lose the broker's topics, users and ACLs.
 func MetadataDir(c *config.Config) (string, error) {
 	b := c.Broker()
 	configured, err := filepath.Abs(b.MetadataLogDir)
@@ -27,7 +26,8 @@ func MetadataDir(c *config.Config) (string, error) {
 	if hasStore(configured) {
 		return configured, nil
 	}
-	var noted, found []string // by meta.properties; with a store
+	// noted lists the store locations that meta.properties files record; found lists the directories that have a store.
+	var noted, found []string
 	for _, dir := range b.LogDirs {
 		if dir, err = filepath.Abs(dir); err != nil {
 			return "", err
@@ -60,8 +60,8 @@ func MetadataDir(c *config.Config) (string, error) {
 	return configured, nil
 }
 
-// ApacheDirError means that a data directory belongs to Apache Kafka in KRaft mode, and that the start was not
-// told to take it over.
+// ApacheDirError means that a data directory belongs to Apache Kafka in KRaft mode, and that the broker was started without
+// --import.
 type ApacheDirError struct{ Dir string }
 
 func (e *ApacheDirError) Error() string {
@@ -73,7 +73,7 @@ func (e *ApacheDirError) Error() string {
 // has never run there. metadataDir is what MetadataDir returned.
 func CheckApacheDirs(b *config.Broker, metadataDir string) error {
 	if hasStore(metadataDir) {
-		return nil // the directory that Apache's metadata came from stays there
+		return nil // already imported; Apache's metadata directory is left in place
 	}
 	for _, dir := range append([]string{metadataDir}, b.LogDirs...) {
 		files, _ := os.ReadDir(filepath.Join(dir, kraftimport.DirName)) // a directory that cannot be read is not written to either

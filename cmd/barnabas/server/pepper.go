@@ -13,15 +13,13 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// pepperName is the file beside the metadata store with the secret from which the salts of SCRAM
-// users that do not exist are made. Only its owner can read it. The secret must not change at a
-// restart: the salts of existing users stay the same, so changed salts would show a client which
-// users do not exist.
+// pepperName is the file, next to the metadata store, that holds the secret from which the fake salts of nonexistent SCRAM
+// users are derived. Only its owner can read it. The secret must survive restarts: real salts do not change, so a changed
+// salt would show a client that a user does not exist.
 const pepperName = "scram-salts"
 
-// pepper returns the secret in the file of dir, and creates the file if it is missing. It replaces
-// a file of another size, which can only come from a manual change or a failing disk. A new file is synced
-// if durable is true.
+// pepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
+// replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
 func pepper(dir string, durable bool) (auth.Secret, error) {
 	path := filepath.Join(dir, pepperName)
 	info, err := os.Lstat(path)
@@ -35,7 +33,7 @@ func pepper(dir string, durable bool) (auth.Secret, error) {
 	b := make([]byte, sha512.Size)
 	rand.Read(b)
 	half := path + ".tmp"
-	os.Remove(half) // of a start that was killed; if it cannot be removed, the next line says so
+	os.Remove(half) // left by a killed process; if this fails, OpenFile below reports it
 	f, err := os.OpenFile(half, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return auth.Secret{}, err

@@ -32,22 +32,23 @@ const DefaultNodeID = 1
 type Options struct {
 	Config  *config.Config
 	Version string
-	Logger  *slog.Logger // discards
-	// Import takes over data directories of Apache Kafka in KRaft mode, which cannot go on with them afterwards.
-	// Without it they are refused with an ApacheDirError.
+	Logger  *slog.Logger // nil discards the log
+	// Import converts data directories of Apache Kafka in KRaft mode; Apache Kafka cannot use them afterwards. Without
+	// Import, such directories are refused with an ApacheDirError.
 	Import bool
-	// Forming is called every ten seconds while this node has waited for a while for the other controllers of a new cluster.
-	// It may be nil.
+	// Forming is called every ten seconds once this node has been waiting a while for the other controllers of a new
+	// cluster. It may be nil.
 	Forming func()
 	// Loggers has the levels of Logger and of the loggers of each package; nil makes a new
 	// one. If it is set, Logger must not filter by level, or must be the registry's root.
 	Loggers *loggers.Registry
-	// Intercept gets the requests of a broker of tests, see [broker.Options].
+	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *wire.Request, handle func(*wire.Request))
-	// Clock is the time of a broker of tests, and FS the file system of its logs. Both are the system's if they are nil.
+	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
 	Clock *clock.Clock
 	FS    log.FS
-	// NoSync is for a broker of tests, whose data need not survive a power cut: the embedded store does not wait for the disk.
+	// NoSync is for a test broker, whose data need not survive a power failure. The embedded store then does not sync to
+	// disk.
 	NoSync bool
 }
 
@@ -90,7 +91,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		switch {
 		case err != nil:
 		case s.apache != nil:
-			metadataDir = "" // nothing is stored, and nothing imported: the cluster goes on
+			metadataDir = "" // Apache's controllers keep the metadata, so nothing is stored or imported
 		case !opts.Import:
 			err = CheckApacheDirs(b, metadataDir)
 		}
@@ -98,7 +99,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		err = refuseEmbedded(b)
 	}
 	if err != nil {
-		return nil, err // before anything is written
+		return nil, err // nothing has been written yet
 	}
 	defer func() {
 		if err != nil {
@@ -130,7 +131,8 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var running atomic.Pointer[broker.Broker] // nil until the broker serves; changes are checked against the file until then
+	// running is nil until the broker serves. Until then, configuration changes are validated against the file.
+	var running atomic.Pointer[broker.Broker]
 	schema := &config.Schema{Current: func() *config.Config {
 		if b := running.Load(); b != nil {
 			return b.Config()
@@ -234,7 +236,8 @@ func cleanerOptions(b *config.Broker, logger *slog.Logger) *log.CleanerOptions {
 	}
 }
 
-// nodeID is the id that the configuration names, or the data directory of an earlier run, or DefaultNodeID.
+// nodeID returns the id from the configuration, or else the id that an earlier run stored in a data directory, or else
+// DefaultNodeID.
 func nodeID(b *config.Broker) int32 {
 	if id := knownNodeID(b); id >= 0 {
 		return id
@@ -242,7 +245,7 @@ func nodeID(b *config.Broker) int32 {
 	return DefaultNodeID
 }
 
-// knownNodeID is nodeID, or -1 if neither names one.
+// knownNodeID is like nodeID, but returns -1 instead of DefaultNodeID.
 func knownNodeID(b *config.Broker) int32 {
 	if b.NodeID >= 0 {
 		return b.NodeID
@@ -291,8 +294,7 @@ func EffectiveConfig(c *config.Config) string {
 	return "KafkaConfig values:\n\t" + strings.Join(c.Print(false), "\n\t")
 }
 
-// Close stops the broker and leaves a clean shutdown behind. If ctx ends first, the next
-// start recovers.
+// Close stops the broker and records a clean shutdown. If ctx ends first, the next start has to run recovery.
 func (s *Server) Close(ctx context.Context) error {
 	if s.closed {
 		return nil

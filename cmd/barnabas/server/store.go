@@ -27,8 +27,8 @@ type store interface {
 // openEmbedded opens the embedded store in dir, alone or as one node of a cluster.
 func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string, decisions controller.Options, authorizer acl.Authorizer, logger *slog.Logger) error {
 	b := c.Broker()
-	// initial is what a new cluster begins with. An existing directory does not mean that there is
-	// a cluster: an earlier start may have ended before it stored anything.
+	// The function initial below returns the records that a new cluster starts with. An existing store directory does not
+	// prove that there is a cluster: an earlier start may have ended before it stored anything.
 	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
 	copied, err := readCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 	}
 	if (s.cluster == nil || s.cluster.onlyVoter) && !raftstore.Exists(dir) {
 		if _, err := initial(); err != nil {
-			return err // before there is a new store
+			return err // fail before a new store is created
 		}
 	}
 	options := raftstore.Options{
@@ -98,7 +98,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 		s.cluster.opened(opened)
 	}
 	s.store = opened
-	if copied != nil { // it is in the store now, and must not begin another one
+	if copied != nil { // the copy is in the store now, and must not seed another cluster
 		if err := os.Remove(copied.Path); err != nil {
 			logger.Warn("The copy of the metadata in ZooKeeper cannot be removed", "err", err)
 		}
@@ -106,8 +106,9 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 	return nil
 }
 
-// refuseEmbedded returns an error if this broker has its metadata in an embedded store or in Apache Kafka's metadata log, which
-// zookeeper.connect would leave behind, or is about to have it there.
+// refuseEmbedded is called when zookeeper.connect is set. It returns an error if this broker's metadata is in an embedded
+// store or in Apache Kafka's metadata log, or is about to move to an embedded store. Using ZooKeeper would silently abandon
+// that metadata.
 func refuseEmbedded(b *config.Broker) error {
 	if copied, err := readCopy(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
 		return err
@@ -120,7 +121,7 @@ func refuseEmbedded(b *config.Broker) error {
 		if hasStore(dir) || err == nil && p.MetadataDir != "" {
 			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: to move it to ZooKeeper is not supported yet", dir)
 		}
-		if err == nil && p.Version == 1 { // of Apache Kafka, which refuses this too
+		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too
 			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): what ZooKeeper knows of its partitions is old or of another cluster. "+
 				"Remove zookeeper.connect, and start with --import to convert the directory", dir)
 		}

@@ -135,7 +135,7 @@ func dialBrokers(c *config.Config, running *atomic.Pointer[broker.Broker]) (func
 		}
 		conn, err := current.Connect(ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
 		if err != nil {
-			return nil, err // not a nil *interbroker.Conn, which is no nil zkstore.Conn
+			return nil, err // a nil *interbroker.Conn would be a non-nil zkstore.Conn
 		}
 		return conn, nil
 	}, nil
@@ -171,8 +171,8 @@ func zooKeeperLogin(c *config.Config) (sasl.Mechanism, error) {
 	return zkstore.Digest(user, password), nil
 }
 
-// zooKeeperTLS reads zookeeper.ssl.*, and the system properties that ZooKeeper's own client has for the same. It returns a function that
-// gives the settings for a new connection, nil if TLS is off.
+// zooKeeperTLS reads zookeeper.ssl.* and the equivalent system properties of ZooKeeper's own client. It returns a function
+// that yields the TLS settings for a new connection, or nil if TLS is off.
 func zooKeeperTLS(c *config.Config) (encryption func() *tls.Config, hasCertificate bool, err error) {
 	text := func(key, property string) string {
 		value, _ := c.Value(key)

@@ -39,7 +39,7 @@ func ReadConsumerOffsets(ctx context.Context, c *config.Config) (map[string]map[
 	return zkstore.ReadConsumerOffsets(ctx, options)
 }
 
-// Copy is the metadata of a cluster that is leaving ZooKeeper, in a file that the embedded store begins with:
+// Copy is the metadata of a cluster that is leaving ZooKeeper. It is kept in a file that seeds the embedded store:
 //
 //	magic, CRC-32C of the rest (4 bytes), time, controller epoch (8 bytes each), records
 //
@@ -59,11 +59,12 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// CopyPath is the file of the Copy that a broker begins with.
+// CopyPath returns the path of the file that holds a broker's Copy.
 func CopyPath(c *config.Config) string { return filepath.Join(c.Broker().MetadataLogDir, copyName) }
 
-// readCopy returns the copy in the first of these directories that has one, nil if none has. The first directory is that of the metadata and
-// must be readable; others may have failed, which takes only themselves out of service.
+// readCopy returns the copy from the first of these directories that has one, or nil if none has. dirs[0] is the metadata
+// directory and must be readable. Read errors in the other directories are ignored, because a failed data directory does not
+// stop the broker.
 func readCopy(dirs []string) (*Copy, error) {
 	for i, dir := range dirs {
 		path := filepath.Join(dir, copyName)
@@ -106,8 +107,8 @@ func parseCopy(data []byte) (*Copy, error) {
 	return &Copy{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
 }
 
-// check returns an error if the data directories are newer than the copy: the cluster then has gone on with ZooKeeper and has newer leader
-// epochs or other topics.
+// check returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
+// ZooKeeper after the copy was made, and now has newer leader epochs or different topics.
 func (c *Copy) check(logs *log.Manager) error {
 	if id := logs.ClusterID(); id != "" && id != c.ClusterID {
 		return fmt.Errorf("%s has the metadata of cluster %s, and the data directories belong to cluster %s", c.Path, c.ClusterID, id)
@@ -141,7 +142,8 @@ func lockDirs(b *config.Broker) (unlock func(), err error) {
 	for _, dir := range b.LogDirs {
 		path := filepath.Join(dir, ".lock")
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			continue // no broker has used it; the file would be ours, and perhaps not the broker's to open
+			// No broker has used this directory. If we created the lock file, the broker's user might be unable to open it.
+			continue
 		}
 		lock, err := log.OS{}.Lock(path)
 		if err != nil {
@@ -153,7 +155,8 @@ func lockDirs(b *config.Broker) (unlock func(), err error) {
 	return unlock, nil
 }
 
-// WriteCopy stores the metadata of a cluster whose brokers have all stopped for the embedded store of this one. It replaces an earlier copy.
+// WriteCopy saves the metadata of a cluster whose brokers have all stopped, so that this broker's embedded store can start
+// from it. It replaces an earlier copy.
 func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string, err error) {
 	b := c.Broker()
 	unlock, err := lockDirs(b)
@@ -182,8 +185,8 @@ func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string
 	return path, nil
 }
 
-// writeDurably replaces a file. The file has passwords in it, so only its owner may read it. The command runs as the user of the broker,
-// who so becomes the owner.
+// writeDurably replaces a file. The file contains passwords, so only its owner may read it. The command runs as the broker's
+// user, which therefore owns the file.
 func writeDurably(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -202,7 +205,7 @@ func writeDurably(path string, data []byte) error {
 	return platform.SyncDir(filepath.Dir(path))
 }
 
-// RemoveCopy takes WriteCopy back, unless the broker has begun to use the copy.
+// RemoveCopy undoes WriteCopy, unless the broker has already started from the copy.
 func RemoveCopy(c *config.Config) (path string, err error) {
 	b := c.Broker()
 	unlock, err := lockDirs(b)

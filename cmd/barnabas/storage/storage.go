@@ -71,12 +71,12 @@ func parse(args []string) (o options, err error) {
 		case "-t", "--cluster-id":
 			target = &o.clusterID
 		case "-r", "--release-version", "-f", "--feature":
-			target = new(string) // levels are those of the running version
+			target = new(string) // ignored: the running version decides the levels
 		case "-g", "--ignore-formatted":
 			o.ignoreFormatted = true
 			continue
 		case "-s", "--standalone", "-N", "--no-initial-controllers":
-			continue // the voters are those of the configuration
+			continue // ignored: the voters come from the configuration
 		default:
 			return o, fmt.Errorf("%s is not supported", name)
 		}
@@ -162,10 +162,10 @@ func directories(b *config.Broker) []string {
 	return dirs
 }
 
-// Format writes meta.properties into the directories that have none and returns these. A
-// directory that has one is an error, unless ignoreFormatted says to leave it as it is; then the
-// others get its cluster id and node id. nodeID is negative if the configuration has none.
-// A directory whose disk has failed is left out, as the broker does, unless there is no other.
+// Format writes meta.properties into the directories that have none, and returns those directories. A directory that is
+// already formatted is an error, unless ignoreFormatted is set; in that case it is left unchanged, and the new directories
+// get its cluster id and node id. nodeID is negative if the configuration has none. Like the broker, Format skips a
+// directory whose disk has failed; it returns an error if all have failed.
 func Format(dirs []string, clusterID string, nodeID int32, ignoreFormatted bool) (formatted []string, unusable []error, err error) {
 	id, err := protocol.ParseUUID(clusterID)
 	if err != nil || id.IsZero() {

@@ -134,12 +134,12 @@ func run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 	}
 }
 
-// parentInterval is how often awaitEnd looks for the parent.
+// parentInterval is how often awaitEnd checks whether the parent process is still running.
 const parentInterval = 200 * time.Millisecond
 
-// awaitEnd calls end when the standard input is closed or the parent process has ended. It reads the standard input
-// only if that is a pipe or a socket. /dev/null, which programs often give to a child, is at its end at once, and a
-// process in the background that reads from a terminal is stopped.
+// awaitEnd calls end when standard input is closed or the parent process has ended. It reads standard input only if that is
+// a pipe or a socket, for two reasons. Programs often give a child /dev/null, which returns EOF immediately. And a
+// background process that reads from a terminal gets suspended.
 func awaitEnd(ctx context.Context, end func(), stdin *os.File) {
 	if info, err := stdin.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
 		go func() {
