@@ -42,21 +42,21 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// Broker is a running broker of a test. The brokers of a cluster have their rules, clock, events and recorded requests
-// in common: the methods for these, and Reset and Close, do the same on each of them.
+// Broker is a running test broker. The brokers of a cluster share their rules, clock, events and recorded requests. The
+// methods for those, as well as Reset and Close, have the same effect on whichever broker they are called.
 type Broker struct {
 	*cluster
 	options []string
 	disk    disk
 
-	server  atomic.Pointer[server.Server] // the last one, if it is stopped
+	server  atomic.Pointer[server.Server] // keeps the most recent server while the broker is stopped
 	stopped atomic.Bool
 	lagging atomic.Bool // its followers' fetches are refused, see ReplicasOutOfSync
 
-	// Guarded by lock, or by cluster.changing alone.
+	// To access the fields below, call Broker.lock or hold cluster.changing exclusively.
 	mu    sync.Mutex
 	ports []string // options with the listeners' ports, which a restart keeps
-	held  []func() // release these ports, while the broker is stopped
+	held  []func() // functions that release the ports reserved while the broker is stopped
 }
 
 // Start starts a broker that ends with the test. Each option is a Kafka configuration,
@@ -69,7 +69,7 @@ func Start(t testing.TB, options ...string) *Broker {
 	return start(t, 0, options)[0]
 }
 
-// start starts so many brokers that can form a cluster. For 0 it starts what the options say.
+// start starts a cluster of count brokers. If count is 0, the options decide how many brokers there are.
 func start(t testing.TB, count int, options []string) []*Broker {
 	t.Helper()
 	c, err := open(t, count, options)
@@ -210,7 +210,7 @@ func (b *Broker) halt() error {
 	var bound []string // addresses
 	entry := func(l config.Listener, address string) string {
 		port := strconv.Itoa(l.Port)
-		if address != "" { // a controller's listener is not the broker's
+		if address != "" { // empty for the controller listener, which the broker does not own
 			bound = append(bound, address)
 			_, port, _ = net.SplitHostPort(address)
 		}
@@ -231,8 +231,8 @@ func (b *Broker) halt() error {
 	if err := b.stop(); err != nil {
 		return err
 	}
-	// Without this, another process could get a port before the broker listens on it again, or a client that looks for the
-	// broker could connect to itself.
+	// Reserve the ports. Otherwise another process could take one before the broker listens on it again, or a reconnecting
+	// client could get it as its own ephemeral port and connect to itself.
 	for _, address := range bound {
 		if at, err := netip.ParseAddrPort(address); err == nil {
 			if release, err := platform.HoldPort(at); err == nil {
@@ -261,7 +261,7 @@ func (b *Broker) releasePorts() {
 	b.held = nil
 }
 
-// AddRule makes requests fail, and returns the rule's id. A rule that makes no sense fails the test.
+// AddRule adds a rule that makes requests fail, and returns the rule's id. An invalid rule fails the test.
 func (b *Broker) AddRule(r Rule) int {
 	if b.t != nil {
 		b.t.Helper()
@@ -306,9 +306,9 @@ func (b *Broker) stop() error {
 	return nil
 }
 
-// testWriter writes the broker's warnings to the test's log. It fails the test if a handler checks a right that the
-// table of APIs does not list for it. Tests of refusals do not notice this mistake, because the handler refuses the
-// request all the same.
+// testWriter writes the broker's warnings to the test's log. It fails the test if a handler checks a permission that the API
+// table does not list for that handler. Authorization tests would not notice this mistake, because the handler still denies
+// the request.
 type testWriter struct{ t testing.TB }
 
 func (w testWriter) Write(p []byte) (int, error) {

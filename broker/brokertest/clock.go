@@ -13,19 +13,19 @@ import (
 // maxAhead is how far the clock can be ahead of the system's.
 const maxAhead = 100 * 365 * 24 * time.Hour
 
-// settleTimeout is how long an Advance waits for one write of a coordinator. That takes so long only while too few
+// settleTimeout is how long Advance waits for one write of a coordinator. A write takes this long only while too few
 // replicas are in sync.
 const settleTimeout = 30 * time.Second
 
 // Now returns the time of the brokers: that of the system, plus all that Advance has added since the start or the last Reset.
 func (b *Broker) Now() time.Time { return b.clock.Load().Now() }
 
-// Advance moves the clock of the brokers forward. What is due in that time happens in the order of its times, and has
-// happened when Advance returns: retention and compaction, timeouts of sessions, rebalances, transactions and the locks of
-// share groups, and the expiry of offsets, transactional ids, producer ids, tokens and SASL sessions.
+// Advance moves the clock of the brokers forward. Everything that falls due in that interval runs in chronological order and
+// has finished when Advance returns: retention and compaction; timeouts of sessions, rebalances, transactions and share
+// group locks; and the expiry of offsets, transactional ids, producer ids, tokens and SASL sessions.
 //
-// The clocks of clients do not move. So members of groups lose their sessions although they run, and records that clients
-// write afterwards have old timestamps.
+// The clocks of clients do not move. As a result, group members lose their sessions although they are still running, and
+// records that clients write afterwards have old timestamps.
 func (b *Broker) Advance(d time.Duration) {
 	if b.t != nil {
 		b.t.Helper()
@@ -47,7 +47,8 @@ func (c *cluster) advance(d time.Duration) (err error) {
 			err = c.settle(ctx)
 		}
 	}
-	// The coordinators have told the clock of their checks. Those of the logs are added here, with the present settings.
+	// The coordinators register their periodic checks with the clock themselves. The periodic tasks of the logs are
+	// registered here, with the current settings.
 	var failed error
 	for _, b := range c.running() {
 		logs, settings := b.Broker().Parts().Logs, b.Broker().Config().Broker()
@@ -60,7 +61,7 @@ func (c *cluster) advance(d time.Duration) (err error) {
 	return errors.Join(err, failed, awaitMetadata(context.Background(), c.running()))
 }
 
-// settle waits until the coordinators have written what they have decided, and the markers of these transactions.
+// settle waits until the coordinators have finished their pending writes, including the markers of aborted transactions.
 func (c *cluster) settle(ctx context.Context) error {
 	for _, b := range c.running() {
 		parts := b.Broker().Parts()

@@ -23,24 +23,24 @@ import (
 // awaitTimeout is how long a test waits until its brokers know of each other's changes. Only a broken cluster reaches it.
 const awaitTimeout = 2 * time.Minute
 
-// cluster is what the brokers of a test have in common. A broker that is alone has one too.
+// cluster is the state that the brokers of a test share. A single broker has one too.
 type cluster struct {
 	// Constant after open.
 	t       testing.TB // nil if Open started it
 	dir     *temporary // removed by close
 	brokers []*Broker
-	release *release // whose API versions the brokers have; nil: their own
+	release *release // the Kafka release whose API versions are offered; nil for our own
 
 	rules    rules
 	recorder recorder
 	clock    atomic.Pointer[clock.Clock] // Reset replaces it
 
-	// changing is held alone during a reset, an event and a move of the clock. Stop and Restart share it: the brokers of a
-	// cluster wait for each other when they start.
+	// changing is held exclusively during a reset, an event or a clock advance. Stop and Restart take only the read lock,
+	// because the brokers of a cluster wait for each other when they start and so must be able to start concurrently.
 	changing sync.RWMutex
 }
 
-// maxBrokers bounds the option "brokers". All of them vote.
+// maxBrokers is the limit for the option "brokers". Every broker is a voter.
 const maxBrokers = 9
 
 // StartCluster starts a cluster of brokers with the ids 1 to count, and returns when all of them serve clients and know each other. Options
@@ -63,7 +63,7 @@ func (b *Broker) Bootstrap() string {
 	return strings.Join(addresses, ",")
 }
 
-// open starts the brokers with their data below dir: a cluster of count, or for 0 what the options say.
+// open starts count brokers with their data below dir. If count is 0, the options decide how many brokers there are.
 func (c *cluster) open(dir string, count int, options []string) (err error) {
 	if c.release, options, err = releaseOption(options); err != nil {
 		return err
@@ -97,9 +97,9 @@ func (c *cluster) open(dir string, count int, options []string) (err error) {
 
 // clusterOptions returns the options of each broker of a cluster, and creates its directory below dir.
 func clusterOptions(dir string, count int, options []string) ([][]string, error) {
-	// Every broker must know the ports of all voters before the first one starts. So free ports are taken first, and
-	// released right before the start. Other processes are unlikely to take them, because the loopback address is a
-	// random one. Only Linux has all of these addresses.
+	// Every broker must know the ports of all voters before the first one starts. So free ports are bound first, and
+	// released right before the start. Other processes are unlikely to take them, because the loopback address is chosen at
+	// random. Only Linux makes all of 127.0.0.0/8 available by default.
 	host := "127.0.0.1"
 	if runtime.GOOS == "linux" {
 		host = fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
@@ -152,7 +152,8 @@ func (c *cluster) startAll(start func(*Broker) error) error {
 	if err := c.each(start); err != nil || len(c.brokers) == 1 {
 		return err
 	}
-	// A broker serves as soon as it knows that it is in the cluster itself. A client that asks it then would not hear of the others.
+	// A broker starts serving as soon as it knows of its own registration. Wait until it knows the other brokers too, or a
+	// client could get an incomplete list of brokers.
 	return c.awaitRunning(context.Background())
 }
 
@@ -188,9 +189,9 @@ func (c *cluster) close() error {
 	return errors.Join(append(errs, c.dir.remove())...)
 }
 
-// AwaitMetadata waits until each of these brokers knows everything that one of them knows now. A broker hears of a change that
-// a client made at another one, such as a new topic, shortly after the client has its answer. A test that asks a certain broker
-// after such a change calls AwaitMetadata before.
+// AwaitMetadata waits until each of these brokers has the newest metadata that any of them has now. When a client makes a
+// change at one broker, such as creating a topic, the other brokers may learn of it shortly after the client gets its
+// response. Call AwaitMetadata before sending a request to a particular broker after such a change.
 func AwaitMetadata(t testing.TB, brokers ...*Broker) {
 	t.Helper()
 	if err := awaitMetadata(context.Background(), brokers); err != nil {

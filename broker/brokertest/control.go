@@ -24,9 +24,9 @@ var openAPI []byte
 // maxControlBytes bounds the body of a request to the control API.
 const maxControlBytes = 64 << 20
 
-// Control is the HTTP API of a broker, for tests that are not in its process. docs/testing.md
-// describes it, and GET /openapi.json for programs. From now on the broker's requests are recorded. The API is for listeners
-// on loopback: a request whose Host header names another host is refused.
+// Control returns the HTTP API of a broker, for tests that run in another process. It is described in docs/testing.md and at
+// GET /openapi.json. Calling Control turns on the recording of requests. The API is meant for loopback listeners, and
+// refuses a request whose Host header names any other host.
 func (b *Broker) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /rules", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Rules()) })
@@ -130,8 +130,8 @@ func decodeStrictly(b []byte, v any) error {
 	return nil
 }
 
-// isLoopback reports whether a Host header names this machine by loopback. A page of another site can make its own name
-// resolve to loopback, but the header then still has that name.
+// isLoopback reports whether a Host header is a loopback address or localhost. This defeats DNS rebinding: another site can
+// make its own name resolve to loopback, but the header then still has that name.
 func isLoopback(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h

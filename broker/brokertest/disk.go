@@ -33,7 +33,7 @@ func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (log.File, erro
 // SyncDir implements [log.FS].
 func (*disk) SyncDir(string) error { return nil }
 
-// SyncAll hides that of the operating system.
+// SyncAll overrides the method of log.OS and does nothing.
 func (*disk) SyncAll(string) error { return nil }
 
 type unsyncedFile struct{ log.File }

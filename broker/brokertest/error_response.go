@@ -11,8 +11,8 @@ import (
 // errorResponse returns the response with which Apache Kafka fails a whole request. The error is at the top level if the
 // version has a field for it, else it is repeated for each resource in the request.
 //
-// Requests and responses name resources by the same fields. So the response is made from the request by the names of
-// fields. A test compares the results with those of Apache Kafka in testdata/error_responses.txt.
+// Requests and responses identify resources by fields with the same names, so the response is built from the request by
+// reflection. A test compares the results with those of Apache Kafka in testdata/error_responses.txt.
 func errorResponse(req kmsg.Request, code protocol.ErrorCode) kmsg.Response {
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
@@ -60,8 +60,8 @@ func isOfSession(code protocol.ErrorCode) bool {
 	return code == protocol.ErrFetchSessionIDNotFound || code == protocol.ErrInvalidFetchSessionEpoch || code == protocol.ErrFetchSessionTopicIDError
 }
 
-// fetchErrorResponse returns the response to a Fetch request in which each partition has failed. Clients react to such
-// errors. After an error at the top level they would only begin a new session.
+// fetchErrorResponse returns a Fetch response in which every partition has the error. Clients act on partition errors,
+// whereas a top-level error would only make them start a new fetch session.
 func fetchErrorResponse(req *kmsg.FetchRequest, code protocol.ErrorCode) kmsg.Response {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.SetVersion(req.Version)
@@ -83,7 +83,7 @@ func fillFetch(resp *kmsg.FetchResponse) {
 func errorsAtBoth(req kmsg.Request) bool {
 	switch req.(type) {
 	case *kmsg.FetchRequest:
-		return req.GetVersion() < 13 // for clients that do not look at the top
+		return req.GetVersion() < 13 // for clients that ignore the top-level error
 	case *kmsg.MetadataRequest, *kmsg.ElectLeadersRequest, *kmsg.AlterPartitionAssignmentsRequest:
 		return true
 	}
@@ -108,8 +108,9 @@ func markError(to reflect.Value, code protocol.ErrorCode) (marked bool) {
 	return marked
 }
 
-// fillErrors fills the arrays of a response with one element for each element of the request's arrays. Each element has
-// the same names and the error. If it has no field for an error, the elements of its own arrays get it.
+// fillErrors adds one element to the arrays of a response for each element in the matching arrays of the request. Each new
+// element gets the identifying fields of the request's element, and the error. If an element has no error field, the
+// elements of its nested arrays get the error instead.
 func fillErrors(to, from reflect.Value, code protocol.ErrorCode) {
 	for i := range to.NumField() {
 		field := to.Field(i)
@@ -134,7 +135,8 @@ func fillErrors(to, from reflect.Value, code protocol.ErrorCode) {
 // names are the fields by which a request names a resource.
 var names = []string{"Topic", "TopicID", "Partition", "Group", "TransactionalID", "ResourceType", "ResourceName", "MemberID", "InstanceID"}
 
-// copyNames copies the names of an element: its fields, or the element itself if it is a string or a number.
+// copyNames copies the identifying fields of a request element. If that element is a plain string or number, its value is
+// copied.
 func copyNames(to, from reflect.Value) {
 	for _, name := range names {
 		field, source := to.FieldByName(name), from
@@ -155,8 +157,8 @@ func copyNames(to, from reflect.Value) {
 	}
 }
 
-// noErrorResponse are the APIs whose error responses do not follow these rules, and the APIs that only brokers use among
-// themselves. Rules cannot answer them with an error.
+// noErrorResponse lists the APIs whose error responses errorResponse cannot build, and the APIs that only brokers use among
+// themselves. A Rule cannot answer them with an error.
 var noErrorResponse = map[int16]bool{
 	protocol.KeyLeaderAndISR: true, protocol.KeyStopReplica: true, protocol.KeyUpdateMetadata: true, protocol.KeyControlledShutdown: true,
 	protocol.KeyWriteTxnMarkers: true, protocol.KeyCreateACLs: true, protocol.KeyDeleteACLs: true, protocol.KeyAlterReplicaLogDirs: true,

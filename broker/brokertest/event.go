@@ -15,13 +15,15 @@ type EventKind string
 // The kinds of events, and the fields of [Event] that each takes. Those with a leader, a coordinator or replicas need a
 // cluster.
 const (
-	// NewLeader makes another in-sync replica the preferred leader of Partition of Topic, and elects it: Broker, if that is set.
+	// NewLeader makes another in-sync replica the preferred leader of Event.Partition of Event.Topic, and elects it. If
+	// Event.Broker is set, that broker becomes the leader.
 	NewLeader EventKind = "newLeader"
-	// BrokerDown stops Broker cleanly. In a cluster more than half of the brokers have to stay.
+	// BrokerDown stops Event.Broker cleanly. In a cluster, more than half of the brokers must keep running.
 	BrokerDown EventKind = "brokerDown"
 	// BrokerUp starts Broker again, with its data and on its ports, and waits until its replicas are in sync.
 	BrokerUp EventKind = "brokerUp"
-	// CoordinatorMoves gives Group or TransactionalID another coordinator: Broker, if that is set.
+	// CoordinatorMoves moves Event.Group or Event.TransactionalID to another coordinator, which is Event.Broker if that is
+	// set.
 	CoordinatorMoves EventKind = "coordinatorMoves"
 	// ReplicasOutOfSync stops the followers on Broker, and takes it out of every ISR that has another member.
 	ReplicasOutOfSync EventKind = "replicasOutOfSync"
@@ -31,7 +33,7 @@ const (
 	DiskFull EventKind = "diskFull"
 	// DiskFreed ends DiskFull on Broker.
 	DiskFreed EventKind = "diskFreed"
-	// SessionExpires removes the members of Group: those with ClientID, if that is set.
+	// SessionExpires removes the members of Event.Group. If Event.ClientID is set, it removes only the members with that id.
 	SessionExpires EventKind = "sessionExpires"
 	// ProducerFenced gives TransactionalID to a new producer, which aborts an open transaction.
 	ProducerFenced EventKind = "producerFenced"
@@ -39,11 +41,11 @@ const (
 	TransactionAborted EventKind = "transactionAborted"
 )
 
-// Event is something that happens to a cluster. [Broker.Cause] brings the brokers into that state, so that clients get
-// the answers of the state and not made-up ones.
+// Event is something that happens to a cluster. [Broker.Cause] really puts the brokers into the resulting state, so clients
+// get genuine responses rather than faked ones.
 type Event struct {
 	Kind            EventKind `json:"event"`
-	Broker          int32     `json:"broker,omitempty"` // id; if the event happens to a broker, the first one by default
+	Broker          int32     `json:"broker,omitempty"` // broker id; events that affect a broker default to the first one
 	Topic           string    `json:"topic,omitempty"`
 	Partition       int32     `json:"partition,omitempty"`
 	Group           string    `json:"group,omitempty"`
@@ -54,7 +56,8 @@ type Event struct {
 // noBroker is the result of an event that is not about a broker.
 const noBroker = -1
 
-// eventKinds has the fields of each kind, by their names in JSON, and what causes it.
+// eventKinds lists, for each kind, the required and the optional fields by their JSON names, and the function that causes
+// it.
 var eventKinds = map[EventKind]struct {
 	needs, takes string
 	cause        func(*cluster, context.Context, Event) (broker int32, err error)
@@ -72,9 +75,9 @@ var eventKinds = map[EventKind]struct {
 	TransactionAborted: {"transactionalId", "", (*cluster).abortTransaction},
 }
 
-// Cause makes an event happen, and returns when it has and all running brokers know of it. The result is the id of the new
-// leader or coordinator, or of the broker to which the event happened, else -1. An event that is not possible fails the
-// test. SessionExpires needs a listener without TLS and login.
+// Cause makes an event happen, and returns once it has taken effect and all running brokers know of it. It returns the id of
+// the new leader, the new coordinator or the affected broker, and -1 for other events. An impossible event fails the test.
+// SessionExpires needs a listener without TLS and authentication.
 //
 //	b.Cause(brokertest.Event{Kind: brokertest.NewLeader, Topic: "orders"})
 func (b *Broker) Cause(e Event) (broker int32) {
@@ -116,7 +119,7 @@ func (c *cluster) cause(ctx context.Context, e Event) (broker int32, err error) 
 	return broker, awaitMetadata(ctx, c.running())
 }
 
-// onBroker returns what causes an event that happens to one broker.
+// onBroker adapts f to the cause function of an event that affects one broker.
 func onBroker(f func(*Broker, context.Context) error) func(*cluster, context.Context, Event) (int32, error) {
 	return func(c *cluster, ctx context.Context, e Event) (int32, error) {
 		b := c.brokers[0]
@@ -161,7 +164,7 @@ func (b *Broker) comeUp(ctx context.Context) error {
 	if !b.stopped.Load() {
 		return errors.New("the broker runs")
 	}
-	if err := b.halt(); err != nil { // after Stop its ports are not known yet
+	if err := b.halt(); err != nil { // Stop does not record the ports, so halt does it now
 		return err
 	}
 	if err := b.resume(); err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// coordinatorOf returns the partition of an internal topic that has a key, and its leader once that has loaded it.
+// coordinatorOf returns the partition of an internal topic that a key maps to, and the leader of that partition. It waits
+// until the leader has loaded its coordinator state.
 func (c *cluster) coordinatorOf(ctx context.Context, topic, key string) (protocol.TopicPartition, *Broker, error) {
 	t := c.store().Image().Topic(topic)
 	if t == nil {
@@ -56,7 +57,8 @@ type member struct {
 	leave        kmsg.Request // nil for the classic protocol
 }
 
-// expireSessions lets members leave, by requests in their name. For a group that is the same as the end of their sessions.
+// expireSessions makes members leave by sending leave requests on their behalf. For the group, this has the same effect as
+// expired sessions.
 func (c *cluster) expireSessions(ctx context.Context, e Event) (int32, error) {
 	_, b, err := c.coordinatorOf(ctx, metadata.OffsetsTopic, e.Group)
 	if err != nil {

@@ -17,7 +17,7 @@ func (c *cluster) newLeader(ctx context.Context, e Event) (int32, error) {
 	return c.moveLeader(ctx, protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Broker)
 }
 
-// moveLeader gives a partition another leader: the broker to, or any other in-sync replica for 0.
+// moveLeader moves the leadership of a partition to the given broker, or to any other in-sync replica if the id is 0.
 func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to int32) (int32, error) {
 	if len(c.brokers) == 1 {
 		return noBroker, errAlone
@@ -82,8 +82,8 @@ func firstError(results []metadata.PartitionResult, err error) error {
 	return err
 }
 
-// fallBehind stops the followers of a broker. Their leaders would wait for replica.lag.time.max.ms before they shrink the
-// ISR, so fallBehind asks the controller for it in their name.
+// fallBehind stops the followers on a broker. Their leaders would wait for replica.lag.time.max.ms before they shrink the
+// ISR, so fallBehind sends the ISR changes to the controller on the leaders' behalf.
 func (b *Broker) fallBehind(ctx context.Context) error {
 	if len(b.brokers) == 1 {
 		return errAlone

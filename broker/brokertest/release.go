@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// release is a release of Apache Kafka whose APIs and versions the broker offers instead of its own. It closes the connection after any other
-// request, as that release does.
+// release is a release of Apache Kafka whose APIs and versions the broker offers instead of its own. The broker closes the
+// connection on any other request, as that release does.
 type release struct {
 	name         string
 	versions     *kversion.Versions
@@ -42,7 +42,7 @@ func (r *release) since(major, minor int) bool {
 	return r.major > major || r.major == major && r.minor >= minor
 }
 
-// lowest are the lowest versions since 4.0 (KIP-896), where they are not 0.
+// lowest holds the minimum version of each API since Kafka 4.0 (KIP-896), for the APIs where it is not 0.
 var lowest = map[int16]int16{
 	protocol.KeyFetch: 4, protocol.KeyListOffsets: 1, protocol.KeyOffsetCommit: 2, protocol.KeyOffsetFetch: 1, protocol.KeyCreateTopics: 2, protocol.KeyDeleteTopics: 1,
 	protocol.KeyOffsetForLeaderEpoch: 2, protocol.KeyWriteTxnMarkers: 1, protocol.KeyDescribeACLs: 1, protocol.KeyCreateACLs: 1, protocol.KeyDeleteACLs: 1, protocol.KeyDescribeConfigs: 1,
@@ -63,8 +63,8 @@ func (r *release) versionsOf(key int16) (low, high int16, ok bool) {
 	return low, high, ok
 }
 
-// handler returns what handles a request: handle, or for ApiVersions the answer of the release. It returns nil after it has closed the connection
-// because the release does not know the request.
+// handler returns the function that should serve a request: normally handle, but for ApiVersions one that answers as the
+// release does. If the release does not support the request, handler closes the connection and returns nil.
 func (r *release) handler(req *server.Request, handle func(*server.Request)) func(*server.Request) {
 	low, high, ok := r.versionsOf(req.Key)
 	if req.Key == protocol.KeyProduce && r.since(4, 0) {
@@ -84,7 +84,7 @@ func (r *release) answerAPIVersions(req *server.Request) {
 	_, high, _ := r.versionsOf(protocol.KeyAPIVersions)
 	resp := protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1}
 	version := req.Version
-	if version > high && req.Conn.Authenticated() { // before the login a client may ask only once
+	if version > high && req.Conn.Authenticated() { // before authenticating, a client may send ApiVersions only once
 		version, resp.ErrorCode = 0, protocol.ErrUnsupportedVersion
 		if r.since(2, 4) { // KIP-511; clients of earlier brokers go on with version 0
 			resp.APIs = []protocol.APIVersionRange{{Key: protocol.KeyAPIVersions, Max: high}}

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	keptRequests  = 200     // of each client
-	keptClients   = 100     // with the newest requests
-	keptBytes     = 8 << 10 // of a request, and of its answer
-	maxTextLength = 1000    // of a message
-	maxElements   = 5       // of a list
+	keptRequests  = 200     // requests kept per client
+	keptClients   = 100     // clients kept; the least recently active is dropped first
+	keptBytes     = 8 << 10 // larger requests and answers are kept only as their size
+	maxTextLength = 1000    // limit on the text of a described message
+	maxElements   = 5       // list elements shown in a described message
 )
 
 // Request is a request that a broker has got while its requests were recorded.
@@ -32,8 +32,8 @@ type Request struct {
 	API      string        // Kafka's name, such as "Produce"
 	Version  int16         // of the API
 	Message  string        // its fields, without those that are 0 or empty
-	Answer   string        // the same of the answer; "" if there was none
-	Took     time.Duration // until the answer was there; 0 without one
+	Answer   string        // the fields of the answer; "" if there was none
+	Took     time.Duration // time until the answer was ready; 0 if there was none
 	Rule     int           // id of the rule that applied; 0 if none did
 }
 
@@ -91,7 +91,8 @@ type recorder struct {
 	clients map[string][]*recorded // by client id; the oldest first
 }
 
-// begin keeps a request whose handling begins, and its answer once that is there. It returns nil if requests are not recorded.
+// begin records a request that is about to be handled, and arranges to record its answer too. It returns nil if recording is
+// off.
 func (rec *recorder) begin(r *server.Request) *recorded {
 	if !rec.on.Load() {
 		return nil
@@ -258,8 +259,8 @@ func describe(w *strings.Builder, v reflect.Value) {
 	}
 }
 
-// RecordRequests records the requests of all clients until the test ends. If the test has failed then, its log has them, with the answers and
-// the rules that applied. The newest 200 of each client are kept.
+// RecordRequests records the requests of all clients until the test ends. If the test fails, the requests are written to its
+// log, with their answers and the rules that applied. The newest 200 requests of each client are kept.
 func (b *Broker) RecordRequests(t testing.TB) {
 	b.recorder.on.Store(true)
 	t.Cleanup(func() {

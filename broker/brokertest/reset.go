@@ -33,7 +33,7 @@ func (c *cluster) reset() error {
 		dirs = append(append(dirs, b.Broker().Config().Broker().LogDirs...), metadataDir)
 	}
 	for _, dir := range dirs {
-		if !isBelow(c.dir.path, dir) && (c.t == nil || !isBelow(filepath.Dir(c.t.TempDir()), dir)) { // all directories of a test have one parent
+		if !isBelow(c.dir.path, dir) && (c.t == nil || !isBelow(filepath.Dir(c.t.TempDir()), dir)) { // all results of t.TempDir have the same parent
 			return fmt.Errorf("%s is not a directory of the test, so a reset does not empty it", dir)
 		}
 	}

@@ -20,21 +20,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Rule makes requests fail. It applies to each request that all of its conditions match, until a
-// count is reached. If several rules match a request, the one that was added first applies.
-// Rules do not apply to what the brokers of a cluster ask each other.
+// Rule makes requests fail. It applies to each request that matches all of its conditions, until Count is reached. If
+// several rules match a request, the one that was added first applies. Rules do not apply to requests between the brokers of
+// a cluster.
 //
 //	b.AddRule(brokertest.Rule{API: "Produce", Topic: "orders", Count: 1, Cut: true, After: true})
 type Rule struct {
-	API         string  `json:"api,omitempty"`         // Kafka's name, such as "Produce"; all
-	Topic       string  `json:"topic,omitempty"`       // requests that name it; all
-	Partition   *int32  `json:"partition,omitempty"`   // requests that name this partition of Topic, such as new(int32(2)); all
-	ClientID    string  `json:"clientId,omitempty"`    // all
-	Principal   string  `json:"principal,omitempty"`   // such as "User:alice", or "User:ANONYMOUS"; all
-	Broker      int32   `json:"broker,omitempty"`      // id of the broker that gets the request; all
-	Count       int     `json:"count,omitempty"`       // how many requests; no limit
-	Probability float64 `json:"probability,omitempty"` // that the rule applies to a request that matches; 1
-	Seed        uint64  `json:"seed,omitempty"`        // of the probability: the same one chooses the same requests
+	API         string  `json:"api,omitempty"`         // Kafka's name, such as "Produce"; default: all
+	Topic       string  `json:"topic,omitempty"`       // only requests that name this topic; default: all
+	Partition   *int32  `json:"partition,omitempty"`   // only this partition of Topic, such as new(int32(2)); default: all
+	ClientID    string  `json:"clientId,omitempty"`    // default: all
+	Principal   string  `json:"principal,omitempty"`   // such as "User:alice" or "User:ANONYMOUS"; default: all
+	Broker      int32   `json:"broker,omitempty"`      // id of the broker that gets the request; default: all
+	Count       int     `json:"count,omitempty"`       // apply to at most this many requests; default: no limit
+	Probability float64 `json:"probability,omitempty"` // chance that the rule applies to a matching request; default: 1
+	Seed        uint64  `json:"seed,omitempty"`        // seed for Probability; the same seed chooses the same requests
 
 	// After lets the request have its effect first: records are written, offsets are committed. Without it the request
 	// has no effect, unless the rule has only a delay, or is one with HalfAnswer or Slow.
@@ -47,7 +47,7 @@ type Rule struct {
 	HalfAnswer bool          `json:"halfAnswer,omitempty"` // the first half of the answer's bytes, then a closed connection
 	Slow       time.Duration `json:"-"`                    // the answer in pieces that are spread over this time; "slowMs" in JSON
 
-	Delay time.Duration `json:"-"` // before all of that; "delayMs" in JSON
+	Delay time.Duration `json:"-"` // wait this long before any of the above; "delayMs" in JSON
 }
 
 // plainRule is a Rule without its methods.
@@ -83,7 +83,8 @@ func (r *Rule) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*r = Rule(read.plainRule)
-	// In a Rule, 0 means that the condition is not set. A test that computes a number does not mean that.
+	// In a Rule, 0 means "not set". Reject an explicit 0 in JSON, because a test that computed it means "never", not
+	// "always".
 	if read.Count != nil {
 		if r.Count = *read.Count; r.Count == 0 {
 			return errors.New("count is at least 1; a rule without it has no limit")
@@ -104,7 +105,7 @@ func (r *Rule) UnmarshalJSON(b []byte) error {
 // ActiveRule is a rule of a broker.
 type ActiveRule struct {
 	ID      int  `json:"id"`
-	Applied int  `json:"applied"` // to so many requests
+	Applied int  `json:"applied"` // number of requests that the rule has applied to
 	Rule    Rule `json:"rule"`
 }
 
@@ -138,7 +139,7 @@ func newRule(r Rule) (*activeRule, error) {
 		return nil, fmt.Errorf("principal %q has no type; it is written as User:alice", r.Principal)
 	}
 	if r.Partition != nil {
-		a.Rule.Partition = new(*r.Partition) // the caller may change its own
+		a.Rule.Partition = new(*r.Partition) // copy it, because the caller may change its variable
 	}
 	if r.API != "" {
 		i := slices.IndexFunc(schema.All(), func(api schema.API) bool { return strings.EqualFold(api.Name, r.API) })
@@ -165,10 +166,10 @@ func newRule(r Rule) (*activeRule, error) {
 
 // rules are the rules of one broker.
 type rules struct {
-	count atomic.Int32 // of list, so that requests need no lock while there are no rules
+	count atomic.Int32 // len(list), so that requests need no lock while there are no rules
 
 	mu   sync.Mutex
-	last int // id
+	last int // the last id assigned
 	list []*activeRule
 }
 
@@ -235,7 +236,7 @@ func (b *Broker) intercept(r *server.Request, handle func(*server.Request)) {
 	b.rules.intercept(r, handle, kept)
 }
 
-// peer returns the broker of a cluster that has a client id, or nil.
+// peer returns the broker of this cluster that uses clientID for its requests, or nil if there is none.
 func (c *cluster) peer(clientID string) *Broker {
 	if id, ok := strings.CutPrefix(clientID, "broker-"); ok && len(c.brokers) > 1 {
 		if n, err := strconv.Atoi(id); err == nil && n >= 1 && n <= len(c.brokers) {
@@ -248,7 +249,8 @@ func (c *cluster) peer(clientID string) *Broker {
 // brokerOf returns the id of the broker that has got a request.
 func brokerOf(r *server.Request) int32 { return request.ClientOf(r).Context.NodeID }
 
-// intercept gets every request before its handler, and applies the rules. Kept is nil if requests are not recorded.
+// intercept sees every request before its handler does, and applies the rules. The parameter kept is nil if requests are not
+// recorded.
 func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept *recorded) {
 	if rs.count.Load() == 0 {
 		handle(r)
@@ -256,7 +258,7 @@ func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept
 	}
 	message := decode(r)
 	if message == nil {
-		handle(r) // which refuses it
+		handle(r) // the handler rejects the invalid request
 		return
 	}
 	rule, sessionEnds := rs.match(r, message)
@@ -325,10 +327,10 @@ func (a *activeRule) end(r *server.Request, message kmsg.Request) {
 
 // match returns the rule that applies to a request, or nil.
 //
-// In a fetch session the client names the partitions only in the first request. So for a later request it is not known
-// whether a rule for a topic applies, or which partitions should get an error. Then match sets sessionEnds: the broker
-// answers that it does not know the session, as it would with too many sessions, and the client begins a new one with
-// all partitions.
+// In a fetch session, the client lists all its partitions only in the first request. For a later request, match therefore
+// cannot tell whether a rule for a topic applies, or which partitions should get an error. In that case it sets sessionEnds.
+// The broker then answers that it does not know the session, as it would after evicting it, and the client starts a new
+// session with all partitions.
 func (rs *rules) match(r *server.Request, message kmsg.Request) (rule *activeRule, sessionEnds bool) {
 	fetch, isFetch := message.(*kmsg.FetchRequest)
 	inSession := isFetch && fetch.SessionEpoch > 0

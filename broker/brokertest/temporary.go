@@ -33,7 +33,8 @@ func temporaryParent() string {
 	return os.TempDir()
 }
 
-// cleaned makes a process look for abandoned directories only once: it would find those of all its own brokers.
+// cleaned makes a process look for abandoned directories only once. Later scans would keep checking the directories of its
+// own brokers.
 var cleaned sync.Once
 
 func newTemporary() (*temporary, error) {
@@ -43,8 +44,8 @@ func newTemporary() (*temporary, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The lock file gets its name only after it is locked. So as long as this process lives, no other process finds an
-	// unlocked file of that name.
+	// The lock file is renamed to lockName only after it is locked. So while this process lives, no other process can find
+	// the file unlocked and take the directory for abandoned.
 	t := &temporary{path: path}
 	err = os.Mkdir(t.data(), 0o700)
 	if err == nil {

@@ -18,8 +18,8 @@ import (
 // Topic is a topic with which a test begins.
 type Topic struct {
 	Name       string            `json:"name"`
-	Partitions int32             `json:"partitions,omitempty"` // num.partitions
-	Replicas   int16             `json:"replicas,omitempty"`   // default.replication.factor
+	Partitions int32             `json:"partitions,omitempty"` // default: num.partitions
+	Replicas   int16             `json:"replicas,omitempty"`   // default: default.replication.factor
 	Configs    map[string]string `json:"configs,omitempty"`
 	Records    []Record          `json:"records,omitempty"` // those of one partition are written in this order
 }
@@ -28,8 +28,8 @@ type Topic struct {
 type Record struct {
 	Key, Value []byte            // nil is null
 	Headers    map[string]string // written in the order of their names
-	Partition  *int32            // by the key, as Apache Kafka's producer chooses it; 0 without a key
-	Timestamp  time.Time         // the time of the brokers
+	Partition  *int32            // if nil, chosen by key as Kafka's producer does, or 0 without a key
+	Timestamp  time.Time         // default: the brokers' current time
 }
 
 type recordJSON struct {
@@ -57,7 +57,8 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 	return errors.Join(keyErr, valueErr)
 }
 
-// bytesOf returns the bytes of a key or value: those of a string, the compact text of other JSON, or the binary ones.
+// bytesOf returns the bytes of a key or value: the content of a JSON string, the compact text of any other JSON value, or
+// the binary form if no JSON value is given.
 func bytesOf(name string, value json.RawMessage, binary []byte) ([]byte, error) {
 	switch {
 	case value != nil && binary != nil:
@@ -114,14 +115,15 @@ func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
 	if err := awaitMetadata(ctx, b.running()); err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer does not give up what it has sent
+	// An idempotent producer keeps retrying a sent batch even after ctx ends, so close the client to stop it.
+	defer context.AfterFunc(ctx, client.Close)()
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return fmt.Errorf("write the records: %w", err)
 	}
 	return nil
 }
 
-// records returns the records of a topic with so many partitions.
+// records returns the records to produce, for a topic with the given number of partitions.
 func (t Topic) records(partitions int32, now time.Time) ([]*kgo.Record, error) {
 	if t.Partitions < 0 || t.Replicas < 0 {
 		return nil, errors.New("partitions and replicas are not negative")

@@ -13,11 +13,12 @@ import (
 // Condition is what a test waits for, instead of sleeping. At least one of its parts is set; all that are set must hold.
 type Condition struct {
 	Topic   string `json:"topic,omitempty"`
-	Records int64  `json:"records,omitempty"` // the topic has so many records, those of transactions that were aborted included
+	Records int64  `json:"records,omitempty"` // the topic has at least this many records, including aborted ones
 
 	Group   string `json:"group,omitempty"`
-	Members int    `json:"members,omitempty"` // the group is stable and has so many members
-	Lag     *int64 `json:"lag,omitempty"`     // the group has committed offsets, and at most so many records are left: of the topic, or of all topics
+	Members int    `json:"members,omitempty"` // the group is stable and has exactly this many members
+	// Lag requires that the group has committed offsets and that its lag is at most this, in Topic or else in all topics.
+	Lag *int64 `json:"lag,omitempty"`
 
 	Timeout time.Duration `json:"-"` // a minute if it is 0; "timeoutMs" in JSON
 }
@@ -68,7 +69,7 @@ func (b *Broker) Await(c Condition) {
 	b.fail(b.await(context.Background(), c))
 }
 
-// ownClient is the id of the client by which this package asks the brokers. Rules and releases do not apply to its
+// ownClient is the client id of this package's own requests to the brokers. Rules and the "as=" option do not apply to these
 // requests, and they are not recorded.
 const ownClient = "barnabas-test-control"
 
@@ -112,7 +113,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 		if err == nil && now == "" {
 			return nil
 		}
-		if ctx.Err() == nil { // else the answer tells of the timeout
+		if ctx.Err() == nil { // after the timeout, the result would only report the timeout
 			missing = now
 			if err != nil {
 				missing = err.Error()
@@ -126,7 +127,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 	}
 }
 
-// missing says in what the condition does not hold yet.
+// missing describes the part of the condition that does not hold yet. It returns "" if the condition holds.
 func (c Condition) missing(ctx context.Context, admin *kadm.Client) (string, error) {
 	if c.Records > 0 {
 		starts, err := admin.ListStartOffsets(ctx, c.Topic)
