@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// The overview warns of a certificate from expiresSoon before its end on, and as a severe trouble from expiresNow.
+	// The overview warns of a certificate that expires within expiresSoon, and marks the warning as severe within
+	// expiresNow.
 	expiresSoon = 30 * 24 * time.Hour
 	expiresNow  = 7 * 24 * time.Hour
 
@@ -24,7 +25,7 @@ type brokersPage struct {
 	Cluster      *clusterInfo
 	Rows         []brokerRow
 	Disks        []disk
-	Certificates []certificate // the first to expire first
+	Certificates []certificate // sorted by expiry, earliest first
 	More         int           // certificates that are not shown
 	Quorum       *quorum
 	Hidden       []failure
@@ -81,7 +82,7 @@ func (v *visit) brokers() error {
 	return v.show("brokers", "Brokers", "brokers", p)
 }
 
-// certificate is one that a listener of a broker shows or trusts.
+// certificate is a certificate that a broker's listener presents or trusts.
 type certificate struct {
 	recorder.Certificate
 	Broker   int32
@@ -103,7 +104,7 @@ func (c certificate) When() string {
 	return "expires in " + plural(int(c.Left/(24*time.Hour)), "day")
 }
 
-// certificates returns those of all brokers, the first to expire first.
+// certificates returns the certificates of all brokers, sorted by expiry, earliest first.
 func (all answers) certificates(now time.Time) (found []certificate) {
 	for id, a := range all {
 		for _, l := range a.Listeners {
@@ -118,8 +119,8 @@ func (all answers) certificates(now time.Time) (found []certificate) {
 	return found
 }
 
-// certificateTroubles warns of the first certificate that a listener shows and that expires soon. Trust stores often have
-// authorities that no client uses any more, so those are only on the page of the brokers.
+// certificateTroubles warns of the first certificate that a listener presents and that expires soon. Trusted certificates
+// appear only on the brokers page, because trust stores often hold authorities that no client uses any more.
 func certificateTroubles(all []certificate) []trouble {
 	for _, c := range all {
 		if c.Soon() && c.Role != "trusted" {
@@ -130,7 +131,7 @@ func certificateTroubles(all []certificate) []trouble {
 	return nil
 }
 
-// quorum returns nil if the person may not see it, or if there is none.
+// quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.
 func (v *visit) quorum() *quorum {
 	req := latest(kmsg.NewPtrDescribeQuorumRequest())
 	topic := kmsg.NewDescribeQuorumRequestTopic()

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// change is a form that changes one thing, and shows the command line that does the same. What it changes is in its address.
+// change is a form that changes one thing and shows the equivalent command line. The form's URL identifies the object to
+// change.
 type change struct {
 	Title, Section string
 	Back, BackText string // the page that it belongs to
-	Action         string // its own address
+	Action         string // the URL of the form itself
 	Text           string // what will happen
 	Fields         []field
 	Command        string
@@ -20,14 +21,14 @@ type change struct {
 
 	ShowsSettings bool // below the form
 	Settings      []settingRow
-	All           bool // those with their default value too
+	All           bool // also show settings that have their default value
 	Hidden        []failure
 
 	run  func() error
-	done string // the page after it; empty: Back
+	done string // the page to redirect to on success; empty means Back
 }
 
-// field is one of a change.
+// field is an input field of a change form.
 type field struct {
 	Name, Label, Value, Help string
 	Kind                     string // text, lines or password; empty: one of Options
@@ -35,7 +36,8 @@ type field struct {
 	Required                 bool
 }
 
-// serveChange shows a form, answers its question for the command line, or runs it.
+// serveChange serves a change form. A GET shows the form. A POST either returns the equivalent command line or makes the
+// change.
 func (v *visit) serveChange(c *change) error {
 	if v.r.Method == http.MethodPost {
 		if v.asksForCommand(c.Command) {

@@ -24,7 +24,7 @@ func (v *visit) deleteACL() error {
 	q := v.r.URL.Query()
 	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")), Permission: acl.ParsePermission(q.Get("permission")),
 		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
-	// The request is a filter. With a value that stands for any, it would delete more than the page says.
+	// The request is a filter, so a wildcard value would delete more ACLs than the page shows.
 	if b.ResourceType <= acl.AnyResource || b.PatternType < acl.Literal || b.Operation <= acl.AnyOperation || b.Permission <= acl.AnyPermission {
 		return inputError("the address names no ACL")
 	}
@@ -68,7 +68,7 @@ func userChange(title, action string) *change {
 	return &change{Title: title, Button: title, Section: "security", Back: "/security", BackText: "Security", Action: action}
 }
 
-// passwordField never has a value: a password is on no page, and in no command line.
+// passwordField never has a value, because a password must not appear on any page or in any command line.
 var passwordField = field{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The command asks for it."}
 
 func (v *visit) newUser() error {

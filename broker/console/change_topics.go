@@ -14,7 +14,7 @@ import (
 // changeTimeoutMs is how long the controller may take for a change.
 const changeTimeoutMs = int32(pageTimeout / 2 / 1e6)
 
-// topicChange returns a form about the topic of the address, which the person must be allowed to describe.
+// topicChange returns a form for the topic named in the URL. The user must be allowed to describe the topic.
 func (v *visit) topicChange(title, path string) (*change, *topicParts, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {

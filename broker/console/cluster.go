@@ -25,7 +25,7 @@ type Conn interface {
 	Close() error
 }
 
-// cluster asks the brokers on behalf of one person, for one page.
+// cluster sends requests to the brokers on behalf of one user, for the duration of one page request.
 type cluster struct {
 	ctx     context.Context
 	options *Options
@@ -39,7 +39,7 @@ type cluster struct {
 type lane struct {
 	mu   sync.Mutex
 	conn Conn
-	err  error // why there is none
+	err  error // the error from connecting, if that failed
 }
 
 func (c *cluster) close() {
@@ -120,7 +120,7 @@ func resourceWord(t acl.ResourceType) string {
 	return strings.ToLower(t.Name())
 }
 
-// denied returns the error for an answer with a code. If the code is a refusal, the error names the right that is missing.
+// denied converts the error code of a response to an error. For an authorization failure, the error names the missing right.
 func denied(code int16, message *string, op acl.Operation, resource acl.Resource) error {
 	switch c := protocol.ErrorCode(code); {
 	case c == protocol.None:
@@ -139,8 +139,8 @@ func isDenied(err error) bool {
 	return errors.As(err, &e)
 }
 
-// askEach sends each broker its request, to all at the same time, and returns the errors together. It calls take with one
-// response after the other.
+// askEach sends each broker its request concurrently and returns the joined errors. It calls take for each response; the
+// calls never overlap.
 func askEach[R kmsg.Response, Q kmsg.Request](c *cluster, requests map[int32]Q, take func(broker int32, resp R) error) error {
 	ids := slices.Sorted(maps.Keys(requests))
 	errs := make([]error, len(ids))
@@ -178,7 +178,8 @@ type clusterInfo struct {
 	Brokers    []brokerInfo // by id
 }
 
-// toLive returns a copy of a request for each broker that serves: sending it may lower its version.
+// toLive returns a separate copy of a request for each unfenced broker. Copies are needed because sending a request may
+// lower its version.
 func toLive[T any](c *clusterInfo, req *T) map[int32]*T {
 	requests := map[int32]*T{}
 	for _, b := range c.Brokers {
@@ -215,11 +216,11 @@ func text(s *string) string {
 	return *s
 }
 
-// maxPartitionsAsked is the number of partitions of one answer about topics.
+// maxPartitionsAsked is the maximum number of partitions in one DescribeTopicPartitions response.
 const maxPartitionsAsked = 2000
 
-// walkTopics calls f for each of some topics that exists and that the person may see, in the order of their names. A topic
-// with many partitions comes in several parts.
+// walkTopics calls f, in name order, for each of the named topics that exists and that the user may see. For a topic with
+// many partitions, f is called several times, each time with some of the partitions.
 func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartitionsResponseTopic)) error {
 	if len(names) == 0 {
 		return nil // the request would stand for all topics
@@ -290,14 +291,15 @@ func (c *cluster) topic(name string) (*topicParts, error) {
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// Timestamps of ListOffsets that stand for a place.
+// Timestamps with which ListOffsets asks for the earliest and the latest offset.
 const (
 	atStart = -2
 	atEnd   = -1
 )
 
-// offsets asks the leaders of partitions for their offsets at a time, or at atStart or atEnd. A partition that is not in
-// the result has none, or cannot be asked; err says why, if there is a reason to tell.
+// offsets asks the leaders of the wanted partitions for their offsets at a time, or at atStart or atEnd. A partition is
+// missing from the result if it has no such offset or no leader, or if the request for it failed. Only the last case yields
+// an error.
 func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
 	parts := map[int32]*kmsg.ListOffsetsRequest{}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
@@ -339,5 +341,5 @@ func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic strin
 	return found, err
 }
 
-// every is the filter of offsets that leaves out nothing.
+// every is a filter for cluster.offsets that selects all partitions.
 func every(string, int32) bool { return true }

@@ -21,10 +21,10 @@ type content struct {
 	Short string // one line, for a list
 
 	Schema    int    // id of the schema that it was decoded with, or 0
-	Undecoded string // why it was not, although it begins like data with a schema
+	Undecoded string // why decoding failed, if the data looks as if it has a schema
 }
 
-// contentOf shows bytes as JSON if they are that, as text if all of it can be printed, and else as a dump.
+// contentOf presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as a hex dump.
 func contentOf(b []byte, most int, pretty bool) content {
 	c := content{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
 	if c.Cut {
@@ -71,8 +71,9 @@ func isText(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
 }
 
-// escapeHidden writes characters that cannot be seen as \u escapes, which JSON reads too. Some of them reverse the order
-// of the text after them. Spaces and what joins letters and emoji stay.
+// escapeHidden replaces invisible characters with \u escapes, which are also valid in JSON. Some such characters would
+// reverse the direction of the text after them. Whitespace and the zero-width joiner and non-joiner, which scripts and emoji
+// need, are kept.
 func escapeHidden(s string) string {
 	hidden := func(r rune) bool {
 		return !unicode.IsPrint(r) && !unicode.IsSpace(r) && r != '\u200c' && r != '\u200d'

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// functions are what the pages call.
+// functions are the functions that the page templates can call.
 var functions = template.FuncMap{
 	"bytes":   sizeText,
 	"number":  numberText,
@@ -29,8 +29,8 @@ var functions = template.FuncMap{
 		}
 		return path
 	},
-	// link adds names and values to a path. It makes whole addresses, because html/template would escape the & between
-	// them in a part of one.
+	// link adds query parameters to a path. It builds the whole URL, because html/template would escape the & between the
+	// parameters in a partial one.
 	"link": func(path string, pairs ...any) string {
 		words := make([]string, len(pairs))
 		for i := range pairs {
@@ -102,8 +102,8 @@ func idsText(ids []int32) string {
 	return strings.Join(words, ", ")
 }
 
-// visible writes text from a client so that every character of it can be seen. Others could reverse the order of what
-// follows, or hide it.
+// visible escapes the unprintable characters in text from a client. Such characters could reverse or hide the text that
+// follows them.
 func visible(s string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) {
 		return s

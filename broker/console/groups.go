@@ -217,12 +217,12 @@ type groupPage struct {
 	More        int // positions that are not shown
 	Lag         int64
 	Charts      []chart
-	Incomplete  bool     // see overviewPage
-	Live        bool     // the browser loads the page again
+	Incomplete  bool     // see overviewPage.Incomplete
+	Live        bool     // the browser reloads the page periodically
 	Topics      []string // with committed offsets
 	Reset       resetForm
 	Plan        []move // what a reset would change
-	Planned     bool   // it was asked for
+	Planned     bool   // a preview of a reset was requested
 	Moved       int    // offsets that a reset has just changed
 	Failure     *failure
 }
@@ -296,8 +296,8 @@ func (v *visit) groupPage(id string) (*groupPage, error) {
 	return p, nil
 }
 
-// members adds the state and the members of a group. Each type of group has a request of its own. It returns the member
-// of each partition.
+// members adds the state and the members of a group to the page. Each type of group needs a different request. It returns
+// the member to which each partition is assigned.
 func (v *visit) members(p *groupPage) (assigned map[protocol.TopicPartition]string, err error) {
 	assigned = map[protocol.TopicPartition]string{}
 	req := latest(kmsg.NewPtrDescribeGroupsRequest())

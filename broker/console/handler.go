@@ -45,7 +45,7 @@ type Handler struct {
 	version  string // of the assets, so that browsers do not keep old ones
 	routes   *http.ServeMux
 	reads    reads
-	provider bool // people can log in at one
+	provider bool // users can log in through an identity provider
 }
 
 //go:embed pages assets
@@ -88,7 +88,7 @@ func NewHandler(o Options) *Handler {
 		"POST /security/allow":                                   (*visit).allow,
 		"GET /security/refusals":                                 (*visit).refusals,
 		"GET /security/explain":                                  (*visit).explainRight,
-		// Forms of the type change, for GET and POST.
+		// These routes serve forms of type change, and accept both GET and POST.
 		"/topics/{topic}/settings":   (*visit).topicSettings,
 		"/topics/{topic}/partitions": (*visit).addPartitions,
 		"/topics/{topic}/delete":     (*visit).deleteTopic,
@@ -111,7 +111,8 @@ func NewHandler(o Options) *Handler {
 // ServeHTTP implements http.Handler, for people that have logged in.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.routes.ServeHTTP(w, r) }
 
-// Site returns what people see that have not logged in. provider may be nil. It is called once, before pages are served.
+// Site returns the pages for users who have not logged in. provider may be nil. Site is called once, before any page is
+// served.
 func (h *Handler) Site(provider *httpapi.Provider) *httpapi.Site {
 	h.provider = provider != nil
 	return &httpapi.Site{Public: h.public, Refuse: h.Refuse, Provider: provider}
@@ -229,7 +230,7 @@ func (v *visit) seeOther(path string, query ...string) error {
 	return nil
 }
 
-// queryOf encodes names and values, alternately, and leaves out empty values.
+// queryOf encodes alternating names and values as a query string, and leaves out empty values.
 func queryOf(pairs ...string) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -247,7 +248,7 @@ type failure struct {
 	Link    string // to a form that does the same
 }
 
-// inputError is a mistake of the person in a form or an address.
+// inputError is a mistake by the user in a form or a URL.
 type inputError string
 
 // Error implements error.
@@ -293,10 +294,11 @@ func (v *visit) problemOf(err error) *failure {
 	return &f
 }
 
-// value returns a field of a form or of the address, without spaces around it.
+// value returns a form field or query parameter, with surrounding spaces removed.
 func (v *visit) value(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 
-// asksForCommand answers a form that is being filled in: the page shows the command line that does the same.
+// asksForCommand reports whether the request only asks for the command line that is equivalent to a form, and if so writes
+// that command line as the response. The page sends such requests while the user fills in the form.
 func (v *visit) asksForCommand(command string) bool {
 	if v.r.PostFormValue("do") != "command" {
 		return false

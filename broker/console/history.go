@@ -18,8 +18,8 @@ import (
 // answers is what the recorders of the brokers have answered, by broker.
 type answers map[int32]*recorder.Answer
 
-// recorded asks the recorders of all brokers that serve. The result lacks those that do not answer, such as brokers of Apache
-// Kafka. A page is still of use without them.
+// recorded queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
+// of the result, because a page is still useful without them.
 func (c *cluster) recorded(info *clusterInfo, q recorder.Question) answers {
 	all := answers{}
 	askEach(c, toLive(info, envelopeOf(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
@@ -66,8 +66,8 @@ func (all answers) interval() (longest time.Duration) {
 	return longest
 }
 
-// merge adds the curve of one broker to that of the cluster, value by value of the same age. step is the interval of the
-// result, own that of the curve.
+// merge adds the curve of one broker to the curve of the cluster, combining the values of the same age. step is the sample
+// interval of the result, and own is that of the broker's curve.
 func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) recorder.Curve {
 	for age := 0; age < recorder.Samples; age++ {
 		at := int(time.Duration(age) * step / own)
@@ -77,7 +77,7 @@ func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) r
 		if age == len(into) {
 			into = append(into, 0)
 		}
-		if f == recorder.UnderReplicated || f == recorder.DiskUsed { // every broker counts all partitions
+		if f == recorder.UnderReplicated || f == recorder.DiskUsed { // under-replicated partitions are counted by every broker; disk use is a maximum
 			into[age] = max(into[age], c[at])
 		} else {
 			into[age] += c[at]
@@ -132,7 +132,8 @@ func (all answers) charts() (charts []chart) {
 	return charts
 }
 
-// lags returns the lag of a group by partition. Several brokers have a part of it if its coordinator has changed.
+// lags returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
+// part of the history.
 func (all answers) lags() map[protocol.TopicPartition]recorder.Curve {
 	found, step := map[protocol.TopicPartition]recorder.Curve{}, all.interval()
 	for _, a := range all {
@@ -163,7 +164,7 @@ func chartOf(title string, c recorder.Curve, top int64, step time.Duration, text
 		if x == 0 {
 			command = "M"
 		} else if x < len(c)-1 && value == c[len(c)-x] && value == c[len(c)-2-x] {
-			continue // inside a level stretch
+			continue // skip the points inside a flat segment
 		}
 		fmt.Fprintf(&line, "%s%d %d", command, x, y)
 	}

@@ -17,7 +17,7 @@ import (
 // diskNearlyFull is the part of a disk in use, in percent, from which the overview warns.
 const diskNearlyFull = 85
 
-// trouble is something that is wrong now, with what helps.
+// trouble is a current problem of the cluster, with advice on how to fix it.
 type trouble struct {
 	Severe  bool   // clients are refused or records are at risk
 	Text    string // what is wrong, a sentence
@@ -36,7 +36,7 @@ type overviewPage struct {
 	Groups     int // -1: not known
 	Disks      []disk
 	Charts     []chart   // none before the first sample
-	Incomplete bool      // the charts lack what the history had no place for
+	Incomplete bool      // the charts lack the series that the history had no room for
 	Hidden     []failure // what the person may not see
 }
 
@@ -153,8 +153,8 @@ func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
 	return all, err
 }
 
-// logDirs asks all brokers for their data directories, with the replicas there of some topics. It calls take
-// with one directory after the other.
+// logDirs asks all brokers for their data directories, including the replicas of the given topics. It calls take for each
+// directory; the calls never overlap.
 func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
 	req := latest(kmsg.NewPtrDescribeLogDirsRequest())
 	req.Topics = topics
@@ -168,7 +168,7 @@ func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsReques
 		return nil
 	})
 	if isDenied(err) {
-		return &deniedError{acl.Describe, acl.Cluster()} // once, not by each broker
+		return &deniedError{acl.Describe, acl.Cluster()} // report the denial once, not once per broker
 	}
 	return err
 }

@@ -18,15 +18,15 @@ type reader struct {
 	*visit
 	topic   string
 	slice   *slice
-	find    []byte // in the key, the value or a header; empty: any record
-	key     []byte // the whole key; likewise
+	find    []byte // substring to find in the key, the value or a header; empty matches any record
+	key     []byte // exact key to match; empty matches any record
 	decoder *decoder
 	limit   int
 	last    bool // keep the last records, not the first
 	budget  *int // bytes that the page may still read
 
 	rows   []recordRow // in no order
-	found  int         // records that were put there
+	found  int         // number of records stored in rows, including overwritten ones
 	seen   int64
 	next   int64 // the offset after the last record that was looked at
 	buffer protocol.RecordsBuffer
@@ -34,7 +34,7 @@ type reader struct {
 
 var errEnough = errors.New("enough records")
 
-// run reads the records with offsets from from to to, the latter excluded.
+// run reads the records in the offset range [from, to).
 func (r *reader) run(from, to int64) error {
 	r.buffer.MaxDecompressedBytes = decompressedBytes
 	r.next = from
@@ -87,7 +87,7 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	return nil, nil
 }
 
-// walk looks at the records of whole batches, and returns the offset after the last one.
+// walk examines the records of the complete batches in b, and returns the offset after the last of these batches.
 func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
 	next = from
 	for len(b) > 0 {
@@ -130,14 +130,15 @@ func (r *reader) look(record *protocol.Record, from, to int64) error {
 		r.rows = append(r.rows, r.decoder.rowOf(r.slice.partition, record))
 	case !r.last:
 		return errEnough
-	default: // in place of the oldest
+	default: // overwrite the oldest row
 		r.rows[r.found%r.limit] = r.decoder.rowOf(r.slice.partition, record)
 	}
 	r.found++
 	return nil
 }
 
-// headersOf returns the headers of a record, and none if they are many: each takes far more memory than in the record.
+// headersOf returns the headers of a record, or nil if they exceed headerBytes. A decoded header takes far more memory than
+// its encoded form.
 func headersOf(r *protocol.Record) []protocol.Header {
 	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes {
 		return nil
@@ -164,13 +165,13 @@ func (r *reader) matches(record *protocol.Record) bool {
 // headersShown is how many headers of a record a page has.
 const headersShown = 100
 
-// rowOf returns a record as a list has it, without its headers.
+// rowOf returns a record in the form for a list, without its headers.
 func (d *decoder) rowOf(partition int32, record *protocol.Record) recordRow {
 	return recordRow{Partition: partition, Offset: record.Offset, Time: time.UnixMilli(record.Timestamp), Size: int(record.SizeBytes),
 		Key: d.content(record.Key, shownInList, false), Value: d.content(record.Value, shownInList, false)}
 }
 
-// wholeRecord returns a record as the page about it has it.
+// wholeRecord returns a record in the form for its detail page.
 func (d *decoder) wholeRecord(partition int32, record *protocol.Record) recordRow {
 	row := d.rowOf(partition, record)
 	row.Key, row.Value = d.content(record.Key, shownOfKey, true), d.content(record.Value, shownOfValue, true)

@@ -23,7 +23,7 @@ const (
 	MaxResponseBytes = 8 << 20
 
 	fetchBytes        = 1 << 20   // asked of one partition at a time
-	pageBytes         = 64 << 20  // read for one page at most: batches as they come, and their records
+	pageBytes         = 64 << 20  // read budget of one page; counts both fetched batches and their records
 	decompressedBytes = 32 << 20  // of the records of one batch
 	headerBytes       = 256 << 10 // of all headers of a record, if they are to be shown and searched
 
@@ -31,8 +31,8 @@ const (
 	maxRecords     = 500
 	partitionsRead = 64 // for a page about all partitions
 
-	searchedAtFirst = 2000 // records looked at for a search, before it goes further back
-	maxFurther      = 4    // how often a page goes further back
+	searchedAtFirst = 2000 // records searched in the first round, before going further back
+	maxFurther      = 4    // maximum number of extra rounds that go further back
 
 	shownInList  = 512       // bytes of a key or a value
 	shownOfKey   = 32 << 10  // on the page of the record
@@ -40,8 +40,8 @@ const (
 	shownOfEach  = 1 << 10   // of the name and the value of a header
 )
 
-// readersOf is how many pages with records one person can have under way, readers how many all persons together. Each may
-// need some tens of megabytes.
+// readersOf limits the record pages that one user can load concurrently; the constant readers is the limit for all users
+// together. Each such page may need tens of megabytes.
 const (
 	readersOf = 2
 	readers   = 6
@@ -88,7 +88,7 @@ type recordRow struct {
 	Size      int
 }
 
-// Size64 returns the size for the function bytes of the pages.
+// Size64 returns the size as an int64, which the template function "bytes" requires.
 func (r *recordRow) Size64() int64 { return int64(r.Size) }
 
 type headerRow struct {
@@ -106,7 +106,7 @@ type recordsPage struct {
 	Find       string
 	Key        string // empty: any
 	KeyIn      int32  // the partition that Kafka's clients choose for Key
-	Live       bool   // the browser loads the newest records again and again
+	Live       bool   // the browser keeps reloading the newest records
 	Ends       string // digest of the offsets at which the partitions end
 	Limit      int
 	Rows       []recordRow
@@ -117,15 +117,15 @@ type recordsPage struct {
 	Command    string
 }
 
-// slice is what is read of a partition: the offsets from first to last, the latter excluded.
+// slice is the range of a partition that is read: the offsets in [first, last).
 type slice struct {
 	partition   int32
 	leader      int32
 	start, end  int64 // of the partition
 	first, last int64
-	until       int64 // last, before the page was read
+	until       int64 // the initial value of last, which reading backward lowers
 	oldestMs    int64 // the lowest timestamp that was read
-	unread      int64 // where the page ran out of bytes in the partition; -1: it did not
+	unread      int64 // the offset at which the page's read budget ran out; -1 if it did not
 }
 
 func (v *visit) records() error {
@@ -301,7 +301,8 @@ func parseTime(s string) (time.Time, error) {
 	return time.Time{}, inputError(fmt.Sprintf("%q is no time: write 2026-01-31 15:04 (UTC), or -1h", s))
 }
 
-// timeArgument returns a time of a form for a command line, which would take one without a zone for local time.
+// timeArgument converts a time from a form for use on a command line. It adds the zone, because the command would treat a
+// time without one as local time.
 func timeArgument(s string) string {
 	if t, err := parseTime(s); err == nil && !strings.HasPrefix(s, "-") {
 		return t.UTC().Format(time.RFC3339Nano)
@@ -329,8 +330,8 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	}
 	budget, decode := pageBytes, &decoder{visit: v}
 	var rows []recordRow
-	// hasMore reports whether older records of a partition may belong on the page. Other partitions can fill it with records
-	// that are older still.
+	// hasMore reports whether older records of a partition may belong on the page. That can be true even if the page is
+	// full, because other partitions may have filled it with records that are older still.
 	hasMore := func(s slice) bool {
 		return s.last > s.start && (len(rows) < p.Limit || p.Partition == "" && s.oldestMs > rows[len(rows)-1].Time.UnixMilli())
 	}
@@ -456,7 +457,7 @@ func (v *visit) download() error {
 	return nil
 }
 
-// readRecord calls f with the record that the address names.
+// readRecord calls f with the record that the URL names.
 func (v *visit) readRecord(f func(partition int32, r *protocol.Record)) error {
 	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(v.r.PathValue("offset"), 10, 64)

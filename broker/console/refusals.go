@@ -18,7 +18,7 @@ const refusalsOnPage = 200
 type refusalsPage struct {
 	Find   string
 	Rows   []refusalRow // the newest first
-	Total  int          // that match
+	Total  int          // number of refusals that match Find
 	Silent []int32      // brokers whose refusals are not known
 }
 
@@ -39,7 +39,8 @@ func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 	if denial != nil {
 		return &remedy{"Delete the denial", denial.DeleteCommand(), deleteLink(denial)}
 	}
-	// A client chooses these names. It must not get an administrator to allow every resource, or every user.
+	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
+	// user.
 	if strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard {
 		return &remedy{Text: "No ACL can allow only this: in an ACL, * stands for every name."}
 	}
@@ -50,7 +51,7 @@ func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 	return r
 }
 
-// Remedy returns what would allow it; nil if it is allowed now.
+// Remedy returns what would allow the refused action, or nil if the action is allowed now.
 func (r *refusalRow) Remedy() *remedy {
 	switch {
 	case r.Allowed:
@@ -65,7 +66,7 @@ func (r *refusalRow) Remedy() *remedy {
 func (r *refusalRow) What() string { return resourceText(r.Resource) }
 
 func (v *visit) refusals() error {
-	if !v.who.May(acl.Describe, acl.Cluster()) { // the brokers would answer that there are none
+	if !v.who.May(acl.Describe, acl.Cluster()) { // the recorders would return an empty list instead of an error
 		return &deniedError{acl.Describe, acl.Cluster()}
 	}
 	info, err := v.describe()
@@ -97,8 +98,8 @@ type explainPage struct {
 
 	Verdict string // empty: nothing has been asked
 	Allowed bool
-	ACLs    []consideredRow // that cover the resource
-	More    int             // that are not shown
+	ACLs    []consideredRow // the ACLs that cover the resource
+	More    int             // number of further ACLs that are not shown
 	Remedy  *remedy
 	Note    string
 	Command string
@@ -108,7 +109,7 @@ type explainPage struct {
 type consideredRow struct {
 	aclRow
 	Decides bool
-	Why     string // it does not apply; empty if it does
+	Why     string // why the ACL does not apply; empty if it does
 }
 
 func (v *visit) explainRight() error {
@@ -144,8 +145,9 @@ func (p *explainPage) action() (a acl.Action, err error) {
 	return a, nil
 }
 
-// decide answers the question of the form from the ACLs, as barnabas acl explain does. No request shows super.users, the
-// groups of principals or allow.everyone.if.no.acl.found, so they count only for a person that may change all ACLs anyway.
+// decide answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
+// groups of principals or allow.everyone.if.no.acl.found. To keep them confidential, decide uses these settings only for a
+// user who may change all ACLs anyway.
 func (v *visit) decide(p *explainPage) error {
 	a, err := p.action()
 	if err != nil {

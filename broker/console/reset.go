@@ -19,7 +19,7 @@ type resetForm struct {
 	At      string
 	Command string
 
-	partitions []string // of Topic that have committed offsets, if others have none
+	partitions []string // the partitions of Topic with committed offsets; empty if all have one
 }
 
 // move is a committed offset that changes.
@@ -53,8 +53,8 @@ func (f *resetForm) command(group string, execute bool) string {
 	return commandFor("group reset-offsets", group, words...)
 }
 
-// reset answers the form that moves offsets. Its first answer is a plan; only a form with a plan changes anything, and it
-// changes exactly what the person has seen.
+// reset handles the form that moves offsets. The first submission only returns a plan. Offsets change when the user submits
+// that plan, so the change is exactly what the user has seen.
 func (v *visit) reset() error {
 	id := v.r.FormValue("id")
 	f := resetForm{Topic: v.value("topic"), To: v.value("to"), At: v.value("at")}
@@ -102,7 +102,7 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		if err != nil {
 			return nil, err
 		}
-		at = max(when.UnixMilli(), 0) // negative times stand for places
+		at = max(when.UnixMilli(), 0) // negative timestamps have special meanings in ListOffsets
 	default:
 		return nil, inputError("offsets go to the earliest, the latest, an offset or a time")
 	}
@@ -146,7 +146,7 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		}
 		to, ok := found[key]
 		if !ok {
-			to = o.End // no record is so young
+			to = o.End // all records are older than the given time
 		}
 		if fixed >= 0 {
 			to = min(max(fixed, o.Start), o.End)
@@ -161,8 +161,9 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 	return plan, nil
 }
 
-// checkLeaders returns an error if a wanted partition has no leader. Its offsets cannot be asked for then, which must not be
-// taken for the answer that no record is so young: the group would leave out all that it has not read.
+// checkLeaders returns an error if a wanted partition has no leader. Such a partition would be missing from the listed
+// offsets, which looks the same as having no record after the given time. The plan would then move the group to the end,
+// skipping everything that it has not read.
 func checkLeaders(topics map[string]*topicParts, wanted map[protocol.TopicPartition]bool) error {
 	led := 0
 	for name, t := range topics {
@@ -178,7 +179,7 @@ func checkLeaders(topics map[string]*topicParts, wanted map[protocol.TopicPartit
 	return nil
 }
 
-// String is a move as the form with the plan has it.
+// String encodes a move for the form that carries the plan. readPlan decodes it.
 func (m move) String() string { return fmt.Sprintf("%s/%d/%d", m.Topic, m.Partition, m.To) }
 
 func readPlan(fields []string) (plan []move, err error) {
@@ -200,7 +201,7 @@ func readPlan(fields []string) (plan []move, err error) {
 	return plan, nil
 }
 
-// commit writes the offsets of a plan, as a client that is no member. The coordinator refuses that while the group has
+// commit commits the offsets of a plan without joining the group. The coordinator rejects such a commit while the group has
 // members.
 func (v *visit) commit(p *groupPage) error {
 	req := kmsg.NewPtrOffsetCommitRequest()

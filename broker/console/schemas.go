@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	decodeTimeout = 5 * time.Second // from the first record of a page that names a schema
-	// maxSchemas is how many schemas a page asks for. Other binary data can look like ids, each record like another one.
+	decodeTimeout = 5 * time.Second // per page, counted from the first record that has a schema id
+	// maxSchemas limits how many schemas one page requests. Arbitrary binary data can look like a schema id, and each record
+	// like a different one.
 	maxSchemas    = 50
 	decodedInList = 64 << 10 // bytes of JSON of a key or a value that is listed or searched
 )
@@ -53,7 +54,8 @@ func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error
 	return d.schemas.Decode(ctx, data, maxBytes)
 }
 
-// content is contentOf for data that may have a schema. If that cannot be read or does not fit, it shows the bytes.
+// content is contentOf for data that may have a schema. If the schema cannot be read or the data does not match it, content
+// shows the raw bytes.
 func (d *decoder) content(data []byte, most int, pretty bool) content {
 	text, codec, err := d.decode(data, max(most, decodedInList))
 	if err == nil {

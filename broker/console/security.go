@@ -17,7 +17,7 @@ const aclsOnPage = 500
 type securityPage struct {
 	Find      string
 	Users     []userRow
-	MoreUsers int // that match and are not shown
+	MoreUsers int // number of matching users that are not shown
 	ACLs      []aclRow
 	Total     int // ACLs that match
 	Hidden    []failure
@@ -55,7 +55,8 @@ func (v *visit) security() error {
 	if p.Users, err = v.users(); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
-	if p.ACLs, err = v.acls(acl.Everything); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) { // both need the same right
+	// Users and ACLs need the same right, so report a denial only once.
+	if p.ACLs, err = v.acls(acl.Everything); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
 	find := strings.ToLower(p.Find)
@@ -120,7 +121,7 @@ func (v *visit) acls(f acl.Filter) (all []aclRow, err error) {
 // formTypes are the types of resources that forms offer.
 var formTypes = []acl.ResourceType{acl.TopicResource, acl.GroupResource, acl.ClusterResource, acl.TransactionalIDResource}
 
-// formChoices returns the names of the operations from one on, and of formTypes.
+// formChoices returns the names of the operations, starting with first, and the names of formTypes.
 func formChoices(first acl.Operation) (operations, types []string) {
 	for op := first; op <= acl.IdempotentWrite; op++ {
 		operations = append(operations, op.Name())

@@ -11,12 +11,12 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// configured is something that has settings: a topic, a broker, or all brokers.
+// configured identifies a resource that has settings: a topic, a broker, or all brokers.
 type configured struct {
 	kind   kmsg.ConfigResourceType
 	name   string
-	broker int32             // that is asked
-	own    kmsg.ConfigSource // of the settings that a form changes
+	broker int32             // the broker to send the requests to
+	own    kmsg.ConfigSource // the config source of settings made on this very resource
 	guard  acl.Resource
 }
 
@@ -26,7 +26,7 @@ func configuredTopic(name string) configured {
 
 type settingRow struct {
 	Name, Value, Source string
-	Changed             bool // for this topic or broker
+	Changed             bool // set on this topic or broker itself
 	Fixed               bool // only a restart changes it
 }
 
@@ -73,7 +73,7 @@ func (v *visit) settings(of configured, all bool) (rows []settingRow, err error)
 	return rows, nil
 }
 
-// assignment splits a line of a form that sets a setting.
+// assignment parses a name=value line of a settings form.
 func assignment(line string) (name string, value *string, err error) {
 	name, text, ok := strings.Cut(line, "=")
 	if !ok {
@@ -82,7 +82,8 @@ func assignment(line string) (name string, value *string, err error) {
 	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
 }
 
-// settingLines returns the entries of a field with settings as a command takes them: without spaces around the equals sign.
+// settingLines returns the lines of a settings field in the form that a command takes, without spaces around the equals
+// sign.
 func settingLines(text string) []string {
 	all := entries(text)
 	for i, line := range all {

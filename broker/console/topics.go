@@ -39,7 +39,7 @@ type topicsPage struct {
 	From  string
 	Next  string // the name from which the next page begins; empty: there is none
 	Rows  []topicRow
-	Sizes bool // they may be seen
+	Sizes bool // the user may see the sizes
 }
 
 func (v *visit) topics() error {
@@ -137,7 +137,7 @@ type topicPage struct {
 	Previous   string // first partition of the page before; empty: there is none
 	Next       string
 	Charts     []chart
-	Incomplete bool // see overviewPage
+	Incomplete bool // see overviewPage.Incomplete
 	Settings   []settingRow
 	All        bool // settings with their default value are shown too
 	Hidden     []failure
@@ -271,7 +271,7 @@ func (v *visit) newTopic() *newTopic {
 	return f
 }
 
-// lines returns the text of a form's field with the line ends that its author sees: browsers send CR LF.
+// lines converts the CR LF line ends that browsers send in form fields to LF.
 func lines(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 
 func (v *visit) create() error {

@@ -127,8 +127,8 @@ func (v *visit) produce(p *writePage, t *topicParts) (partition int32, offset in
 	return 0, 0, protocol.ErrUnknownServerError
 }
 
-// choosePartition returns the partition of a new record: the one of the form, else that of the key, as Kafka's clients
-// choose it, else any that has a leader.
+// choosePartition returns the partition for a new record. It uses the partition given in the form, or else the one that
+// Kafka's clients choose for the key, or else any partition that has a leader.
 func choosePartition(p *writePage, t *topicParts) (int32, error) {
 	if p.Partition != "" {
 		n, err := strconv.ParseInt(p.Partition, 10, 32)

@@ -14,11 +14,13 @@ import (
 
 const (
 	maxQuestionBytes = 256 << 10
-	// MaxPartitions is the number of partitions of a group whose lag an Answer has: those with the most.
+	// MaxPartitions is the maximum number of partitions whose lag an Answer reports for a group. The partitions with the
+	// highest lag are chosen.
 	MaxPartitions = 200
 )
 
-// Question says which parts of an Answer are wanted. Both go between brokers as JSON.
+// Question selects the parts of an Answer to return. The comment on a field names the fields of Answer that it requests.
+// Questions and answers are sent between brokers as JSON.
 type Question struct {
 	Broker   bool     `json:",omitempty"` // Version and Listeners
 	Size     bool     `json:",omitempty"` // Bytes
@@ -31,11 +33,11 @@ type Question struct {
 	Search   *Search  `json:",omitempty"` // Found
 }
 
-// Answer is what one broker has recorded, as far as the person that asks may see it.
+// Answer is what one broker has recorded, limited to what the requesting user may see.
 type Answer struct {
 	Version   string
 	Listeners []Listener
-	Bytes     int64 // of all replicas; -1: not told
+	Bytes     int64 // of all replicas; -1 if not requested or not permitted
 	Refusals  []Refusal
 	Census    *Census
 	Found     []string // names of topics
@@ -44,7 +46,7 @@ type Answer struct {
 	Curves     map[Figure]Curve
 	Partitions []PartitionLag   // without those that have had no lag
 	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
-	Incomplete bool             // some series have found no place, so a missing one may not be zero
+	Incomplete bool             // the history had no room for some series, so a missing one may not be zero
 }
 
 // Listener is the state of a listener.
@@ -54,7 +56,7 @@ type Listener struct {
 	Certificates []Certificate
 }
 
-// Certificate is one that a listener shows or trusts.
+// Certificate is a certificate that a listener presents or trusts.
 type Certificate struct {
 	Role     string // key, chain or trusted
 	Subject  string

@@ -1,5 +1,6 @@
-// Package recorder keeps what the console shows of one broker and Kafka's protocol has no request for: figures of the last
-// hours, refusals of the last hour, the broker's version, connections and certificates. It also counts and searches topics.
+// Package recorder keeps the information about one broker that the console shows but Kafka's protocol has no request for:
+// metrics of the last few hours, authorization failures (refusals) of the last hour, and the broker's version, connections
+// and certificates. It also counts and searches topics.
 //
 // Every broker has a [Recorder]. The console of any broker sends it a [Question] in the name of a person, and gets an
 // [Answer] that has only what this person may see at that moment:

@@ -19,7 +19,7 @@ const (
 	MaxBytes = 10 << 20
 )
 
-// Figure is something that has a value in each sample.
+// Figure is a metric that has a value in each sample.
 type Figure uint8
 
 // The figures. Rates are per minute, so that slow topics do not round to zero.
@@ -33,7 +33,8 @@ const (
 	figures
 )
 
-// key identifies a series. One without a topic is about the broker: its disks, or the sum of all series that found no place.
+// key identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
+// series that the history had no room for.
 type key struct {
 	figure       Figure
 	partition    int32 // of Lag
@@ -43,7 +44,7 @@ type key struct {
 // reading is the value of a series in one sample.
 type reading struct {
 	key
-	value int64 // negative: not known, the value before is repeated
+	value int64 // negative if unknown; the previous value is then repeated
 }
 
 // series is a ring of values. Sample n is at n % Samples.
@@ -52,8 +53,8 @@ type series struct {
 	used   int // the last sample with a value above zero
 }
 
-// small is a number that is not negative, in 16 bits: 5 for an exponent and 11 for the digits. It is exact below 2,048 and
-// at most 0.1 % too low above, up to 2^42.
+// small is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
+// numbers, up to 2^42, are rounded down by at most 0.1 %.
 type small uint16
 
 func smallOf(n int64) small {
@@ -80,7 +81,8 @@ func newHistory() *history {
 	return h
 }
 
-// placesOf returns the table in which a series with a topic takes a place, and for which owner.
+// placesOf returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
+// must have a topic.
 func (h *history) placesOf(k key) (*places.Places[string], string) {
 	if k.figure == Lag {
 		return &h.lags, k.group
@@ -113,7 +115,7 @@ func (h *history) add(sample []reading) {
 	h.count++
 }
 
-// putLocked stores a value of the sample that is being added. It reports false if there is no place for its series.
+// putLocked stores a value of the sample that is being added. It returns false if there is no room for a new series.
 func (h *history) putLocked(r reading) bool {
 	s := h.series[r.key]
 	if s != nil && r.value < 0 {

@@ -20,8 +20,8 @@ type Options struct {
 	Version  string        // of this program
 	Interval time.Duration // between two samples
 	Logs     *log.Manager
-	// Lags calls each for every committed offset of the groups that this broker coordinates. lag is negative if it is not
-	// known.
+	// Lags calls its callback for every committed offset of the groups that this broker coordinates. lag is negative if it
+	// is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
 	// Listeners returns the state of the broker's listeners.
 	Listeners func() []Listener
@@ -39,13 +39,14 @@ type Recorder struct {
 	done   sync.WaitGroup
 }
 
-// New returns a recorder. It keeps refusals at once, and takes samples after Start and Begin.
+// New returns a recorder. It records refusals immediately, but takes samples only after both Start and Begin have been
+// called.
 func New(o Options) *Recorder {
 	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
 }
 
-// Begin says that the history is wanted. A broker with a console calls it at its start. On other brokers the first question
-// does, so that a cluster without a console pays nothing.
+// Begin turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first
+// question calls it, so a cluster without a console does no sampling.
 func (r *Recorder) Begin() { r.begin.Do(func() { close(r.wanted) }) }
 
 // Start starts the goroutine that takes samples. The broker must serve by then.
@@ -63,7 +64,7 @@ func (r *Recorder) Start(ctx context.Context) {
 	})
 }
 
-// Close ends the samples, and returns when the last one has been taken. It must not run at the same time as Start.
+// Close stops the sampling and waits for a sample in progress. It must not be called concurrently with Start.
 func (r *Recorder) Close() {
 	r.stop()
 	r.done.Wait()
@@ -93,7 +94,7 @@ type counters [RecordsIn + 1]int64
 func (r *Recorder) traffic() map[string]counters {
 	all := map[string]counters{}
 	for p := range r.opts.Context.Replicas.All() {
-		t := p.Traffic // all replicas of a topic have the same
+		t := p.Traffic // shared by all replicas of the topic
 		if c := (counters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (counters{}) {
 			all[p.Topic] = c
 		}
@@ -105,7 +106,7 @@ func (r *Recorder) traffic() map[string]counters {
 func rates(before, now map[string]counters, passed time.Duration) (sample []reading) {
 	for topic, c := range now {
 		for f, n := range c {
-			if old := before[topic][f]; n >= old { // otherwise the counter has begun anew
+			if old := before[topic][f]; n >= old { // otherwise the counter has been reset
 				n -= old
 			}
 			if n > 0 {
@@ -117,7 +118,7 @@ func rates(before, now map[string]counters, passed time.Duration) (sample []read
 	return sample
 }
 
-// appendState appends the figures that are no rates.
+// appendState appends the figures that are not rates.
 func (r *Recorder) appendState(sample []reading) []reading {
 	image := r.opts.Context.Image()
 	for t := range image.Topics() {

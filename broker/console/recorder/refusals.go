@@ -16,28 +16,29 @@ import (
 const (
 	// refusalLifetime is how long a refusal is kept after it last happened.
 	refusalLifetime = time.Hour
-	// maxRefusals is the number of different refusals of a client that is alone. All clients together have twice as many.
+	// maxRefusals is the number of distinct refusals kept for a client when it is the only one. The limit for all clients
+	// together is twice as high.
 	maxRefusals = 256
 )
 
-// Refusal is something that a client has been refused, once or more often.
+// Refusal is an action that a client has been denied, once or repeatedly.
 type Refusal struct {
 	Principal auth.Principal
 	Host      netip.Addr
 	Operation acl.Operation
 	Resource  acl.Resource
-	API       string // of the last time
+	API       string // API of the most recent denied request
 	Count     int64
 	Last      time.Time
-	DryRun    bool // the last time it was only reported
+	DryRun    bool // the most recent denial was only reported, not enforced
 
-	// An Answer has these too. They are of the ACLs in force now.
+	// The fields below are set only in an Answer. They reflect the current ACLs.
 	Allowed bool         // it would not be refused again
 	Denial  *acl.Binding // the ACL that denies it, if there is one
 	NoACL   bool         // no ACL can allow it
 }
 
-// refused is what repeated refusals have in common.
+// refused is the key under which repeated refusals are merged.
 type refused struct {
 	principal auth.Principal
 	host      netip.Addr
@@ -45,14 +46,14 @@ type refused struct {
 	resource  acl.Resource
 }
 
-// client is the unit among which the places for refusals are shared out.
+// client is the unit by which the room for refusals is shared: a principal on a network.
 type client struct {
 	principal auth.Principal
 	network   netip.Addr
 }
 
-// refusals are those of the last hour. A client that has used up its places loses its own oldest refusal to a new one, so it
-// cannot push out those of others. The zero value is ready.
+// refusals holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
+// own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
 type refusals struct {
 	mu       sync.Mutex
 	byKey    map[refused]*list.Element
@@ -61,7 +62,8 @@ type refusals struct {
 	swept    time.Time
 }
 
-// Refused records a refusal, unless its names are very long or no text. It keeps no reference to the resource's name.
+// Refused records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
+// reference to the resource's name.
 func (r *Recorder) Refused(a acl.Action, d acl.Decision) { r.refusals.add(a, d.DryRun, time.Now()) }
 
 func (t *refusals) add(a acl.Action, dryRun bool, now time.Time) {

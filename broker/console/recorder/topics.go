@@ -8,13 +8,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Kafka's protocol can neither count nor search topics: a client has to list all partitions. With 50,000 of them that takes
-// a quarter of a second, so these two questions are answered from the metadata itself, with the same right.
+// Kafka's protocol can neither count nor search topics, so a client has to list all partitions. With 50,000 partitions that
+// takes a quarter of a second. Census and Search are therefore answered directly from the metadata, and need the same
+// Describe right as a listing.
 
 // Census counts the topics that a person may describe.
 type Census struct {
 	Topics, Partitions int
-	Leaderless, Behind Tally // the latter have a leader, and a replica that is not in sync
+	Leaderless, Behind Tally // partitions in Behind have a leader, but also an out-of-sync replica
 	Brokers            map[int32]*Load
 }
 
@@ -30,7 +31,7 @@ func (t *Tally) add(topic string, partition int) {
 	}
 }
 
-// Load is the partitions that a broker leads, has a replica of, and is in sync with.
+// Load counts the partitions that a broker leads, has a replica of, and has an in-sync replica of.
 type Load struct{ Leads, Replicas, InSync int }
 
 func isLeaderless(image *metadata.Image, p *metadata.Partition) bool { return !image.IsAlive(p.Leader) }
@@ -78,9 +79,9 @@ const MaxFound = 101
 // Search selects topics that a person may describe, in the order of their names.
 type Search struct {
 	From     string // the first name that may be found
-	Part     string // of the name, in any case
+	Part     string // substring of the name, case-insensitive
 	Trouble  bool   // only topics with a partition that is leaderless or behind, internal or not
-	Internal bool   // otherwise: internal topics in place of the others
+	Internal bool   // only internal topics instead of only ordinary ones; ignored with Trouble
 }
 
 func (s *Search) find(image *metadata.Image, may rights) (names []string) {
