@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Decode returns data that was written with this schema in Avro's JSON encoding: a value of a union other than null is an
-// object whose key is the name of its type, and bytes are a text with one character for each. Logical types have the
-// value of the type below them. It returns [document.ErrDataTooLarge] if the JSON would exceed maxBytes.
+// Decode converts data that was written with this schema to Avro's JSON encoding. In that encoding, a non-null union value
+// is an object whose key is the name of its type, and bytes are a string with one character per byte. A logical type is
+// shown as its underlying type. Decode returns [document.ErrDataTooLarge] if the JSON would exceed maxBytes.
 func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	d := decoder{rest: data, maxBytes: maxBytes}
 	err := d.value(s.root, 0)
@@ -29,10 +29,10 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	return d.out.Bytes(), nil
 }
 
-// decoder counts values and not only bytes, because a value can take no bytes at all.
+// decoder limits the number of values as well as bytes, because an encoded value can be zero bytes long.
 type decoder struct {
 	rest     []byte
-	err      error // of long and take, which return zero values afterwards
+	err      error // set by the methods long and take, which then return zero values
 	out      bytes.Buffer
 	maxBytes int
 	values   int
@@ -108,7 +108,7 @@ func (d *decoder) value(n *node, depth int) error {
 	return d.err
 }
 
-// float writes a number. What JSON has no number for is a text, as Java's encoder writes it.
+// float writes a number. NaN and the infinities, which JSON cannot express, are written as strings, as Java's encoder does.
 func (d *decoder) float(f float64, bits int) {
 	switch {
 	case math.IsNaN(f):
@@ -142,7 +142,7 @@ func (d *decoder) text(b []byte, isBinary bool) error {
 	for len(b) > 0 && d.out.Len() <= d.maxBytes {
 		end := min(len(b), 1<<14)
 		for most := min(len(b), end+3); end < most && b[end]&0xc0 == 0x80; {
-			end++ // to the end of the character
+			end++ // do not split a UTF-8 sequence
 		}
 		quoted.Reset()
 		document.AppendText(&quoted, string(b[:end]))
@@ -188,7 +188,8 @@ func (d *decoder) record(n *node, depth int) error {
 	return nil
 }
 
-// blocks reads an array or a map: blocks of items, each after its count. A negative count is followed by the block's size.
+// blocks reads an array or a map, which is encoded as blocks of items, each preceded by its item count. A negative count is
+// followed by the block's size in bytes.
 func (d *decoder) blocks(n *node, depth int) error {
 	brackets := "[]"
 	if n.kind == kindMap {

@@ -10,12 +10,13 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// maxEncodeSteps limits the work of Encode. Defaults and the branches of unions make it more than one step for each value.
+// maxEncodeSteps limits the work of Encode. One value can take several steps, because defaults are filled in and union
+// branches are tried.
 const maxEncodeSteps = 10 * document.MaxDataValues
 
-// Encode appends the data for a value in Avro's JSON encoding; see Decode. It also takes a value of a union without the
-// name of its type, for the first branch that fits, and a record without the fields that have defaults. It refuses fields
-// that the schema does not have.
+// Encode appends the binary encoding of v, which is in Avro's JSON encoding; see Decode. It is lenient in two ways: a union
+// value may omit the name of its type, in which case the first branch that fits is used, and a record may omit fields that
+// have defaults. It rejects fields that the schema does not have.
 func (s *Schema) Encode(dst []byte, v *document.Value) ([]byte, error) {
 	e := encoder{out: dst}
 	err := e.value(s.root, v, 0)
@@ -28,7 +29,7 @@ func (s *Schema) Encode(dst []byte, v *document.Value) ([]byte, error) {
 type encoder struct {
 	out       []byte
 	steps     int
-	inDefault bool // a default never has the name of a branch
+	inDefault bool // encoding a default, in which union values never name their branch
 }
 
 func (e *encoder) long(n int64) { e.out = binary.AppendVarint(e.out, n) }
@@ -55,7 +56,7 @@ func (e *encoder) value(n *node, v *document.Value, depth int) error {
 	return document.Mismatchf("the value is not a valid %s", n.fullName().shown())
 }
 
-// simple appends a value of a type without parts. It reports false if the value is not of that type.
+// simple appends a value of a primitive, enum or fixed type. It returns false if the value is not of that type.
 func (e *encoder) simple(n *node, v *document.Value) bool {
 	switch k := n.kind; {
 	case k == kindNull:
@@ -131,7 +132,7 @@ func (e *encoder) union(n *node, v *document.Value, depth int) error {
 		if err = e.value(b, v, depth+1); err == nil || errors.Is(err, document.ErrDataTooLarge) {
 			return err
 		}
-		e.steps += 10 // for the error
+		e.steps += 10 // building the error is work too
 	}
 	if len(n.branches) == 2 && err != nil && (n.branches[0].kind == kindNull || n.branches[1].kind == kindNull) {
 		return err

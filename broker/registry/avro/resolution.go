@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Reads returns the reasons why a reader with this schema cannot read all data that was written with another one; none
-// if it can. The rules are those of Avro's schema resolution, as Avro's own library checks them: names are compared
-// without their namespaces, and logical types are ignored.
+// Reads returns the reasons why a reader with this schema cannot read all data that was written with the writer's schema.
+// The result is empty if it can. The rules are those of Avro's schema resolution, as Avro's own library checks them: names
+// are compared without their namespaces, and logical types are ignored.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var r resolution
 	r.reads(s.root, writer.root, nil)

@@ -51,15 +51,15 @@ type node struct {
 	kind  kind
 	props []property // all attributes that Avro does not define, logicalType among them
 
-	// Of a named type.
+	// The fields in this group are set for named types only.
 	name
 	aliases  []name
 	doc      *string
 	imported bool // it is defined in another schema
 
-	isError bool           // a record that was written as an error
+	isError bool           // a record that was declared with the type "error"
 	fields  []field        // of a record
-	byName  map[string]int // places in fields
+	byName  map[string]int // index into fields, by field name
 
 	symbols       []string // of an enum
 	symbolSet     map[string]bool
@@ -90,14 +90,14 @@ type property struct {
 // maxNameBytes limits a namespace, a name and an alias. Names are hashed and compared in many places.
 const maxNameBytes = 4096
 
-// name is the name of a type with its namespace. The two parts are joined only for the schema's text: everything inside
-// a type inherits its namespace, and a copy for each type, field or alias could take gigabytes.
+// name is the name of a type with its namespace. The two parts are joined only when the schema's text is written. Everything
+// inside a type inherits its namespace, so a joined copy for each type, field or alias could take gigabytes.
 type name struct {
 	space string
 	local string
 }
 
-// nameOf splits a name at its last dot. A name without a dot is in the namespace around it.
+// nameOf splits a name at its last dot. A name without a dot belongs to the enclosing namespace.
 func nameOf(text, space string) name {
 	if i := strings.LastIndexByte(text, '.'); i > 0 {
 		return name{text[:i], text[i+1:]}
@@ -127,7 +127,8 @@ func (n name) shown() string { return name{document.Shown(n.space), document.Sho
 // contain unions again, so the work can grow exponentially.
 const maxDefaultChecks = 200_000
 
-// Parse reads a schema. It can use the named types of the imports, and each of these those of the imports before it.
+// Parse parses a schema. The schema can use the named types of the imports, and each import can use those of the imports
+// before it.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
 	p := parser{named: map[name]*node{}}
 	for _, i := range imports {
@@ -142,7 +143,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Defaults are checked last, because only now are all types complete that a default can have.
+	// Defaults are checked last, because the types that they refer to are complete only now.
 	for _, f := range p.defaults {
 		fits, err := p.fits(f.of, f.initial)
 		if err != nil {
@@ -171,7 +172,7 @@ type parser struct {
 	aliasBytes    int // see addAliases
 }
 
-// parse parses a type. space is the namespace around it.
+// parse parses a type. space is the enclosing namespace.
 func (p *parser) parse(v *document.Value, space string) (*node, error) {
 	switch v.Kind {
 	case document.Text:
@@ -318,8 +319,9 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 	return n, nil
 }
 
-// addAliases adds the aliases of a type. An alias with the name of a primitive type is written with its namespace in the
-// schema's text, so a short list of them could make a text of hundreds of megabytes.
+// addAliases adds the aliases of a type, and limits their total size. An alias that has the name of a primitive type is
+// written with its full namespace in the schema's text, so even a short list of such aliases could produce hundreds of
+// megabytes.
 func (p *parser) addAliases(n *node, aliases []string) error {
 	for _, text := range aliases {
 		if len(text) > maxNameBytes {
@@ -337,8 +339,8 @@ func (p *parser) addAliases(n *node, aliases []string) error {
 	return nil
 }
 
-// readName reads the name and the namespace of a type. A name with a dot contains its namespace. Otherwise the attribute
-// namespace counts, or else the namespace around the type.
+// readName reads the name and the namespace of a type. A name with a dot includes its namespace. Otherwise the "namespace"
+// attribute applies or, if there is none, the enclosing namespace.
 func (n *node) readName(v *document.Value, space string) error {
 	text, err := textOf(v, "name")
 	if err != nil {
@@ -529,7 +531,7 @@ func (p *parser) fits(n *node, v *document.Value) (bool, error) {
 	if v.Kind != document.Object {
 		return false, nil
 	}
-	p.defaultChecks += len(n.fields) / 10 // those that the value leaves out take time too, but less
+	p.defaultChecks += len(n.fields) / 10 // fields that the value omits also take time, though less
 	for i := range n.fields {
 		f := &n.fields[i]
 		given := v.Get(f.name)

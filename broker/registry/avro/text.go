@@ -24,7 +24,7 @@ type textWriter struct {
 	written   map[*node]bool // named types that were written; after that, their name is enough
 }
 
-// write writes a type. space is the namespace around it.
+// write writes a type. space is the enclosing namespace.
 func (w *textWriter) write(n *node, space string) {
 	if n.kind.isNamed() {
 		w.writeNamed(n, space)

@@ -19,8 +19,9 @@ var ErrTooComplex = errors.New("the schemas are too complex to be compared")
 // Comparison is the state of one comparison of a reader's schema with a writer's, both made of nodes of the type T. The
 // zero value is ready for use.
 type Comparison[T any] struct {
-	// known has the results for pairs of nodes, reader first. While a pair is being compared, it counts as compatible.
-	// This ends the recursion for a type that contains itself: it is compatible unless something else in it is not.
+	// known caches the results for pairs of nodes, reader first. While a pair is being compared, it is assumed to be
+	// compatible. This ends the recursion for a type that contains itself: such a type is compatible unless some other part
+	// of it is not.
 	known    map[[2]*T]bool
 	assumed  [][2]*T // the pairs that are compatible in known, in the order in which their comparison began
 	steps    int
@@ -28,8 +29,8 @@ type Comparison[T any] struct {
 	problems []string
 }
 
-// Place is where in the schemas a comparison is: a field, and the place of the type that has it. Its text is made only for
-// a problem, because names can be long.
+// Place is the position of a comparison within the schemas: a field, and the position of the type that contains it. It is
+// formatted only when a problem is reported, because names can be long.
 type Place struct {
 	In    *Place // nil for the outermost type
 	Field string
@@ -47,7 +48,7 @@ func (p *Place) String() string {
 // maxShownBytes is how much of a name messages show.
 const maxShownBytes = 100
 
-// Shown returns the beginning of a text that a client has chosen, for a message.
+// Shown truncates a text that a client has chosen, for use in a message.
 func Shown(text string) string {
 	if len(text) > maxShownBytes {
 		return strings.ToValidUTF8(text[:maxShownBytes], "") + "…"
@@ -79,7 +80,8 @@ func (c *Comparison[T]) Once(reader, writer *T, at *Place, compare func() bool) 
 	if compare() {
 		return true
 	}
-	for _, p := range c.assumed[began:] { // they may be compatible only because this pair was assumed to be
+	// Forget the pairs found compatible since then: their results may rest on the assumption that this pair is compatible.
+	for _, p := range c.assumed[began:] {
 		delete(c.known, p)
 	}
 	c.assumed = c.assumed[:began]
@@ -87,17 +89,19 @@ func (c *Comparison[T]) Once(reader, writer *T, at *Place, compare func() bool) 
 	return false
 }
 
-// Try calls compare, which may fail without a problem, because there are other ways to be compatible.
+// Try calls compare without recording the problems that it finds. Use it for an alternative that may fail while another one
+// succeeds.
 func (c *Comparison[T]) Try(compare func() bool) bool {
 	c.trying++
 	defer func() { c.trying-- }()
 	return compare()
 }
 
-// IsTrying reports whether a call of Try is in progress. Then one mismatch is enough, because none is noted.
+// IsTrying reports whether a call of Try is in progress. The caller can then stop at the first mismatch, because no problems
+// are recorded.
 func (c *Comparison[T]) IsTrying() bool { return c.trying > 0 }
 
-// Fail notes a problem and returns false. The arguments are values, or texts of which it shows the beginning.
+// Fail records a problem and returns false. String arguments are truncated with Shown.
 func (c *Comparison[T]) Fail(at *Place, format string, args ...any) bool {
 	if c.trying == 0 && len(c.problems) < maxProblems {
 		for i, a := range args {

@@ -15,7 +15,7 @@ const (
 // ErrDataTooLarge means that a key or a value exceeds a bound, or takes too many steps to check. It may be valid.
 var ErrDataTooLarge = fmt.Errorf("the data is too large or too complex: at most %d bytes and %d values are converted", MaxDataBytes, MaxDataValues)
 
-// Mismatch says where data does not fit its schema, and why. Its text is made on demand, because most mismatches only
+// Mismatch says where data does not fit its schema, and why. Its message is formatted lazily, because most mismatches only
 // rule out one of several alternatives.
 type Mismatch struct {
 	format string
@@ -23,10 +23,10 @@ type Mismatch struct {
 	path   []string // the innermost field first
 }
 
-// Mismatchf returns a Mismatch. The arguments are values, or texts of which it shows the beginning.
+// Mismatchf returns a Mismatch. String arguments are truncated with Shown.
 func Mismatchf(format string, args ...any) error { return &Mismatch{format: format, args: args} }
 
-// In adds a field to the place of err, if that is a Mismatch, and returns err.
+// In adds an enclosing field to the path of err, if err is a Mismatch, and returns err.
 func In(field string, err error) error {
 	if m, ok := err.(*Mismatch); ok {
 		m.path = append(m.path, Shown(field))

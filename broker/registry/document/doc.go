@@ -1,3 +1,3 @@
-// Package document reads the JSON of schemas within bounds, and keeps the order of members, which is part of a schema's
-// text. Schemas come from clients.
+// Package document parses the JSON of schemas. It limits their size and depth, because schemas come from clients. It
+// preserves the order of object members, because that order is part of a schema's text.
 package document

@@ -10,8 +10,8 @@ import (
 // Bounds of a document. The largest schemas that code generators make have some thousand values.
 const (
 	MaxTextBytes = 512 << 10 // so that it fits into a record of the default max.message.bytes
-	MaxDepth     = 200       // of JSON values in each other
-	MaxValues    = 20_000    // of a schema and those that it refers to together
+	MaxDepth     = 200       // nesting depth of JSON values
+	MaxValues    = 20_000    // JSON values in a schema and all schemas that it refers to
 )
 
 // Kind is the type of a Value.
@@ -30,17 +30,17 @@ const (
 // Value is a JSON value.
 type Value struct {
 	Kind  Kind
-	Text  string   // of a text; a number or a boolean as it was written
-	Keys  []string // of an object, each once; its values are in Items
+	Text  string   // the content of a string, or a number or boolean as it was written
+	Keys  []string // the distinct keys of an object; the values are in Items
 	Items []Value
 
-	places map[string]int // of the keys of a large object
+	places map[string]int // index into Keys by key; only for large objects
 }
 
 // Import is a schema that another one refers to by a name.
 type Import struct{ Name, Text string }
 
-// largeObject is how many members an object has whose keys are not searched one by one.
+// largeObject is the number of members at which an object gets a map of its keys, instead of being searched linearly.
 const largeObject = 16
 
 // Get returns a member of an object, nil if it has none of that name.
@@ -57,7 +57,7 @@ func (v *Value) Get(key string) *Value {
 	return &v.Items[i]
 }
 
-// AppendText appends a text as JSON. It escapes what encoding/json escapes, without the characters of HTML.
+// AppendText appends text as a JSON string. It escapes the same characters as encoding/json, except for the HTML characters.
 func AppendText(b *bytes.Buffer, text string) {
 	const named, names, digits = "\"\\\b\f\n\r\t", `"\bfnrt`, "0123456789abcdef"
 	b.WriteByte('"')

@@ -15,7 +15,8 @@ import (
 // Parse reads a schema.
 func Parse(text string) (Value, error) { return new(Parser).Parse(text) }
 
-// Parser reads a schema and those that it refers to, which have MaxValues together. The zero value is ready.
+// Parser parses a schema and the schemas that it refers to. MaxValues applies to all of them together. The zero value is
+// ready to use.
 type Parser struct{ values int }
 
 // Parse reads one of the schemas.
@@ -41,16 +42,18 @@ func ParseData(data []byte) (Value, error) {
 	return r.read(data)
 }
 
-// reader takes a text apart that is known to be valid JSON.
+// reader parses a text that is already known to be valid JSON.
 type reader struct {
 	text              string
 	pos               int
 	values, maxValues int
-	items             []Value  // of the arrays and objects that have begun; each gets a slice of the right size at its end
-	keys              []string // likewise
+	// items is a stack of the items of all open arrays and objects. When one closes, its items are copied to a slice of the
+	// right size.
+	items []Value
+	keys  []string // the same kind of stack, for the keys of open objects
 }
 
-// read reads the text, which data has too.
+// read validates and parses r.text. data must hold the same bytes.
 func (r *reader) read(data []byte) (Value, error) {
 	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) {
 		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF) // says what is wrong
@@ -96,7 +99,7 @@ func (r *reader) value(depth int) (v Value, err error) {
 	return v, nil
 }
 
-// quoted reads a text. What is no valid character becomes U+FFFD.
+// quoted reads a JSON string. Invalid characters become U+FFFD.
 func (r *reader) quoted() string {
 	start := r.pos
 	r.pos += 2 + strings.IndexByte(r.text[start+1:], '"')
@@ -109,7 +112,7 @@ func (r *reader) quoted() string {
 		}
 	}
 	r.pos++
-	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the error reports such characters
+	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the only possible error is about invalid characters
 	return string(text)
 }
 
@@ -135,7 +138,7 @@ func (r *reader) container(kind Kind, end byte, depth int) (Value, error) {
 	return v, v.indexKeys()
 }
 
-// indexKeys notes the places of the keys of a large object. It fails if a key is there twice.
+// indexKeys builds the key index of a large object. For an object of any size, it fails if a key appears twice.
 func (v *Value) indexKeys() error {
 	if len(v.Keys) >= largeObject {
 		v.places = make(map[string]int, len(v.Keys))

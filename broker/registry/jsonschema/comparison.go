@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Reads returns the reasons why documents that are valid by another schema may be invalid by this one; none if all are
-// valid. The rules are those that Confluent documents for its registry. They differ from pure logic in two points: a
-// required property that has a default may be missing, and the schemas of a oneOf are taken not to overlap.
+// Reads returns the reasons why documents that are valid under the writer's schema may be invalid under this one. The result
+// is empty if all are valid. The rules are those that Confluent documents for its registry. They differ from strict logic in
+// two ways: a required property that has a default may be missing, and the branches of a oneOf are assumed not to overlap.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var c comparison
 	c.reads(s.root, writer.root, nil)
@@ -22,13 +22,14 @@ type comparison struct {
 	parts int // calls of throughParts in progress
 }
 
-// maxParts limits how many combined schemas in each other are looked through. A schema can refer to itself.
+// maxParts limits how deep throughParts descends into nested combined schemas (allOf, anyOf, oneOf, $ref). A limit is needed
+// because a schema can refer to itself.
 const maxParts = 50
 
 // stepsPerPair makes a pair of schemas count more than a pair of names, because it has many conditions.
 const stepsPerPair = 8
 
-// anything is the schema that accepts every value, where a node is needed.
+// anything is a schema that accepts every value. It replaces nil where a non-nil node is needed.
 var anything = &node{types: allTypes}
 
 // reads reports whether the reader accepts all that the writer accepts. A nil node accepts everything.
@@ -78,8 +79,8 @@ func (c *comparison) hasBranch(branches []*node, writer *node, at *document.Plac
 	return c.throughParts(writer, func(part *node) bool { return part != nil && c.Step(1) && c.hasBranch(branches, part, at) })
 }
 
-// throughParts reports whether something that all values of the writer must meet is met by one of the schemas that all
-// its values fit, or by each schema of a choice.
+// throughParts reports whether the writer's combined schemas guarantee a condition. That is so if isMet holds for at least
+// one schema of its allOf (or its $ref), or for every branch of its anyOf or of its oneOf.
 func (c *comparison) throughParts(writer *node, isMet func(part *node) bool) bool {
 	if c.parts >= maxParts {
 		return false
@@ -100,8 +101,8 @@ func (c *comparison) throughParts(writer *node, isMet func(part *node) bool) boo
 // condition reports whether the writer's values meet one kind of the reader's own conditions.
 type condition func(c *comparison, reader, writer *node, at *document.Place) bool
 
-// meets reports whether the writer's values meet the reader's own conditions, without those of its combined schemas. For
-// each kind of conditions, those of the writer itself or of one of its combined schemas must be at least as strict.
+// meets reports whether the writer's values meet the reader's own conditions, ignoring the reader's combined schemas. For
+// each kind of condition, either the writer itself or its combined schemas must be at least as strict as the reader.
 func (c *comparison) meets(reader, writer *node, at *document.Place) bool {
 	all := true
 	for _, is := range [...]condition{(*comparison).meetsTypes, (*comparison).meetsEnum, (*comparison).meetsNumbers, (*comparison).meetsTexts,
@@ -151,7 +152,7 @@ func (c *comparison) meetsOthers(reader, writer *node, at *document.Place) bool 
 	return all
 }
 
-// hasOnly reports whether the node lists its values, and all have one of some types.
+// hasOnly reports whether the node has an enum or const, and all its values are of the accepted types.
 func (n *node) hasOnly(accepted types) bool { return n.enum != nil && n.enumTypes&^accepted == 0 }
 
 func (c *comparison) equal(a, b *document.Value) bool {
@@ -231,7 +232,7 @@ func (c *comparison) meetsTexts(reader, writer *node, at *document.Place) bool {
 	return all
 }
 
-// nonZero returns nil for a minimum of 0, which every value has.
+// nonZero returns nil for a minimum of 0, which every value meets.
 func nonZero(bound *float64) *float64 {
 	if bound != nil && *bound <= 0 {
 		return nil
@@ -291,8 +292,8 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 			all = c.Fail(at, "REQUIRED_ATTRIBUTE_ADDED: the reader requires %s, which has no default, and the writer does not", name)
 		}
 	}
-	// A property of one schema alone is one of the additional properties for the other. So it can be added if the writer
-	// excluded it before, and removed if the reader accepts any others.
+	// A property that only one schema declares falls under additionalProperties in the other schema. So the reader can add a
+	// property that the writer excluded, and can remove a property if the reader accepts additional ones.
 	for _, name := range reader.propertyNames {
 		if !c.Step(1) || !all && c.IsTrying() {
 			return false

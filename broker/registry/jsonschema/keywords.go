@@ -24,7 +24,8 @@ func (k *keywords) fail(keyword, want string) {
 	}
 }
 
-// get returns the value of a keyword if it has one of some kinds, nil if the schema does not have the keyword.
+// get returns the value of a keyword, or nil if the schema does not have the keyword. If the value is not of one of the
+// given kinds, get records an error and returns nil.
 func (k *keywords) get(keyword, want string, kinds ...document.Kind) *document.Value {
 	v := k.l.v.Get(keyword)
 	if v != nil && !slices.Contains(kinds, v.Kind) {
@@ -181,7 +182,8 @@ func (k *keywords) value(v *document.Value) string {
 	return text
 }
 
-// typesOf returns the type of a value in JSON. A number that is no integer has both types of numbers.
+// typesOf returns the type of a JSON value. A number that is not an integer has both typeInteger and typeNumber, like the
+// schema type "number".
 func typesOf(value string) types {
 	switch value[0] {
 	case 'n':
@@ -201,7 +203,8 @@ func typesOf(value string) types {
 	return typeInteger | typeNumber
 }
 
-// bound reads a bound of numbers. In draft 4, exclusive is a boolean that belongs to the other one.
+// bound reads a numeric bound and returns its inclusive and its exclusive form. In draft 4, the exclusive keyword is a
+// boolean that modifies the inclusive one.
 func (k *keywords) bound(inclusive, exclusive string) (with, without *float64) {
 	with = k.number(inclusive)
 	switch v := k.l.v.Get(exclusive); {
@@ -229,7 +232,7 @@ func (k *keywords) readStructure(n *node) {
 	}
 
 	n.maxProperties, n.minProperties = k.number("maxProperties"), k.number("minProperties")
-	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean { // a boolean in draft 3, which is still written
+	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean { // a boolean in draft 3, which is still in use
 		n.required = k.texts("required")
 	}
 	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")

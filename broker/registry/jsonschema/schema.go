@@ -44,7 +44,7 @@ type node struct {
 
 	types     types           // never empty
 	enum      map[string]bool // values as sorted JSON, of enum or const
-	enumTypes types           // those that the values have
+	enumTypes types           // the types of the values in enum
 
 	all      []*node // allOf and $ref
 	any, one []*node
@@ -57,33 +57,33 @@ type node struct {
 	maxItems, minItems *float64
 	uniqueItems        bool
 	tuple              []*node // schemas of the first items
-	items              *node   // of the others
+	items              *node   // schema of the remaining items
 
 	maxProperties, minProperties *float64
 	required                     []string
 	properties                   map[string]*node
 	patterns                     map[string]*node // patternProperties
-	propertyNames, patternNames  []string         // the keys of both, in order
+	propertyNames, patternNames  []string         // the sorted keys of properties and of patterns
 	additional                   *node            // of all other properties
 	names                        *node
 
 	others map[string]*document.Value // conditions that are only compared by their text
-	more   *conditions                // the same as a Validator needs them; nil if there are none, and in a Schema
+	more   *conditions                // the keywords in others, parsed for a Validator; nil if there are none, and in a Schema
 }
 
 // Keywords in others.
 var otherKeywords = []string{"if", "then", "else", "contains", "minContains", "maxContains", "dependencies", "dependentRequired", "dependentSchemas",
 	"unevaluatedItems", "unevaluatedProperties"}
 
-// maxNodes limits the schemas in a schema and in those that it refers to.
+// maxNodes limits the number of subschemas in a schema and in the schemas that it refers to.
 const maxNodes = 6000
 
-// maxURIBytes limits an address in a schema. Addresses are relative to those around them, so each could be long although
-// the schema is not.
+// maxURIBytes limits the length of a URI in a schema. A URI is resolved against the enclosing ones, so even a short schema
+// could produce many long URIs.
 const maxURIBytes = 1000
 
-// maxValueBytes limits the length of all values of enum and const together. A reference can make a part of such a value a
-// schema with values of its own, so they can be many times as long as the text.
+// maxValueBytes limits the total length of all enum and const values. A $ref can point into such a value and turn a part of
+// it into a schema with its own enum, so the total can be many times the length of the schema's text.
 const maxValueBytes = 4 * document.MaxTextBytes
 
 // parser reads one schema with its imports.
@@ -92,7 +92,7 @@ type parser struct {
 	byID      map[string]location // by address without fragment
 	anchors   map[anchor]location
 	imports   map[string]location // by name
-	siblings  bool                // $ref does not replace the keywords beside it: since draft 2019-09
+	siblings  bool                // keywords next to $ref apply too, as they do since draft 2019-09
 	idKeyword string
 	forData   bool // the schema is read for a Validator
 
@@ -196,8 +196,8 @@ func split(u *url.URL) (address, fragment string) {
 	return plain.String(), u.Fragment
 }
 
-// index notes the identifiers of all schemas in a document. It takes every object for a schema, which does no harm: the
-// identifiers of others are not referred to.
+// index records the identifiers of all schemas in a document. It treats every object as a schema. That does no harm, because
+// nothing refers to an identifier in an object that is not a schema.
 func (p *parser) index(l location) error {
 	l, err := p.enter(l.v, l.base)
 	if err != nil {
@@ -222,7 +222,8 @@ func (p *parser) index(l location) error {
 	return nil
 }
 
-// find returns what a reference refers to. The schemas of JSON Schema itself accept everything here.
+// find returns the target of a reference. A reference to a meta-schema at json-schema.org is treated as a schema that
+// accepts everything.
 func (p *parser) find(from *base, reference string) (l location, known bool, err error) {
 	name, fragment, _ := strings.Cut(reference, "#")
 	l, known = p.imports[name]

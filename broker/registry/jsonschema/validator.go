@@ -12,25 +12,28 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Bounds of one validation. Alternatives can make the work grow exponentially, and libraries cannot be stopped.
+// Bounds of one validation. Alternatives can make the work grow exponentially, and third-party validators cannot be
+// interrupted.
 const (
-	valueSteps      = 16 // to check one value with one schema; a step is about one state of a pattern for one character
+	// valueSteps is the cost of checking one value against one schema. A step is about the work of one pattern state on one
+	// character.
+	valueSteps      = 16
 	maxDataSteps    = 5 * valueSteps * document.MaxDataValues
 	maxNesting      = 5 * document.MaxDepth
 	maxDataPatterns = 200
-	// maxKeptStates bounds the patterns that are kept for the next validation. A server keeps many validators, and a pattern
-	// of some bytes can have thousands of states.
+	// maxKeptStates limits the total size of the compiled patterns that are cached for the next validation. A server keeps
+	// many validators, and a pattern of a few bytes can have thousands of states.
 	maxKeptStates = 2000
 )
 
-// Validator checks documents with a schema. It takes "format" for an annotation, and compares numbers as float64. It is for one
-// goroutine.
+// Validator checks documents against a schema. It treats "format" as an annotation, and compares numbers as float64. It is
+// not safe for concurrent use.
 type Validator struct {
 	root     *node
 	patterns map[string]*pattern.Matcher
-	states   int   // of patterns
-	steps    int   // that are left
-	fatal    error // ends the validation, whatever alternatives there are
+	states   int   // total number of states in patterns
+	steps    int   // remaining work budget
+	fatal    error // ends the validation, even if other alternatives could still match
 }
 
 // conditions are the keywords that comparisons do not look into.
@@ -41,7 +44,7 @@ type conditions struct {
 	dependents               []dependent
 }
 
-// dependent is a schema for objects that have some property.
+// dependent is a schema that an object must match if it has a certain property.
 type dependent struct {
 	property string
 	schema   *node
@@ -148,7 +151,7 @@ func typeOf(v *document.Value) types {
 }
 
 func (c *Validator) fits(n *node, v *document.Value, depth int) bool {
-	c.spend(2 * valueSteps) // for the error
+	c.spend(2 * valueSteps) // a mismatch builds an error, which is work too
 	return c.check(n, v, depth) == nil
 }
 
@@ -181,7 +184,7 @@ func (c *Validator) checkCombinations(n *node, v *document.Value, depth int) err
 	return c.check(n.more.otherwise, v, depth)
 }
 
-// keyOf returns a text that equal values share.
+// keyOf returns a canonical string for v, which is the same for equal values.
 func (c *Validator) keyOf(v *document.Value) string {
 	key := v.Compact(true)
 	c.spend(valueSteps + len(key)*(1+min(len(v.Items), 3)))
@@ -196,7 +199,8 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 		return false
 	}
 	number, _ := strconv.ParseFloat(v.Text, 64)
-	for text := range values { // 1.0 is 1; above 2^53 a float64 does not tell integers apart
+	// Compare numerically, so that 1.0 equals 1. Above 2^53 that is unsafe, because a float64 cannot tell integers apart.
+	for text := range values {
 		if other, err := strconv.ParseFloat(text, 64); !c.spend(valueSteps+len(text)) || err == nil && other == number && math.Abs(number) < 1<<53 {
 			return true
 		}
@@ -209,7 +213,7 @@ func isOutside(size int, least, most *float64) bool {
 }
 
 func (n *node) checkNumber(text string) error {
-	number, _ := strconv.ParseFloat(text, 64) // one that is out of range is infinite
+	number, _ := strconv.ParseFloat(text, 64) // a number that is out of range becomes an infinity
 	switch {
 	case n.maximum != nil && number > *n.maximum, n.below != nil && number >= *n.below:
 		return violates("maximum")

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Reads returns the reasons why this schema cannot follow another one, or be read beside it; none if it can. The rules are
-// those of Confluent's registry: fields are compared by their numbers, and messages by their names.
+// Reads returns the reasons why this schema is not compatible with data of the writer's schema. The result is empty if it is
+// compatible. The rules are those of Confluent's registry: fields are matched by their numbers, and messages by their names.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var c comparison
 	if s.file.GetPackage() != writer.file.GetPackage() {
@@ -27,7 +27,8 @@ type comparison struct {
 	document.Comparison[message]
 }
 
-// messages compares the messages of a file, or those inside a message. Others can be added, but none removed.
+// messages compares the messages of a file, or the messages nested in a message. The reader may add messages, but must not
+// remove any.
 func (c *comparison) messages(reader, writer []*message, at *document.Place) {
 	byName := map[string]*message{}
 	for _, m := range reader {
@@ -41,7 +42,7 @@ func (c *comparison) messages(reader, writer []*message, at *document.Place) {
 		if same := byName[m.GetName()]; same != nil {
 			c.fields(same, m, here)
 			c.messages(same.NestedType, m.NestedType, here)
-		} else if !m.GetOptions().GetMapEntry() { // the field of a map says more
+		} else if !m.GetOptions().GetMapEntry() { // a map's entry type is checked through the map field instead
 			c.Fail(here, "MESSAGE_REMOVED: there is no message %s", m.GetName())
 		}
 	}
@@ -55,7 +56,8 @@ func byNumber(m *message) map[int32]*field {
 	return fields
 }
 
-// isChoice reports whether a field is in a oneof. An optional field of proto3 is in one that exists only in descriptors.
+// isChoice reports whether a field is in a oneof. The synthetic oneof that descriptors create for a proto3 optional field
+// does not count.
 func isChoice(f *field) bool { return f != nil && f.OneofIndex != nil && !f.GetProto3Optional() }
 
 func isRequired(f *field) bool {
@@ -89,8 +91,9 @@ func (c *comparison) fields(reader, writer *message, at *document.Place) {
 	c.oneofs(reader, theirs, at)
 }
 
-// oneofs compares the fields that are in a oneof of the reader only. Data can have several of them at a time, of which the
-// reader would keep one, unless all others of the oneof are new.
+// oneofs checks the fields that are in a oneof in the reader's schema but not in the writer's. The writer may set several of
+// them at once, and the reader would keep only one. So moving a field into a oneof is safe only if all other fields of that
+// oneof are new.
 func (c *comparison) oneofs(reader *message, theirs map[int32]*field, at *document.Place) {
 	known := make([]int, len(reader.OneofDecl)) // fields of each oneof that the writer has too
 	for _, f := range reader.Field {
@@ -105,7 +108,7 @@ func (c *comparison) oneofs(reader *message, theirs map[int32]*field, at *docume
 	}
 }
 
-// encodings are the kinds of fields that are written in the same way.
+// encodings groups the field types by their wire encoding.
 var encodings = map[descriptorpb.FieldDescriptorProto_Type]string{
 	descriptorpb.FieldDescriptorProto_TYPE_INT32: "varint", descriptorpb.FieldDescriptorProto_TYPE_INT64: "varint",
 	descriptorpb.FieldDescriptorProto_TYPE_UINT32: "varint", descriptorpb.FieldDescriptorProto_TYPE_UINT64: "varint",

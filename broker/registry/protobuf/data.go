@@ -20,13 +20,14 @@ import (
 
 var errNoMessage = errors.New("the data names a message that the schema does not have")
 
-// errPieces refuses a message that the library would join from several pieces, which could not be measured. Serializers do not
-// write such data.
+// errPieces rejects data in which a non-repeated message field appears more than once. The library would merge the pieces,
+// and the cost of that cannot be measured in advance. Serializers do not write such data.
 var errPieces = errors.New("a field with a message is in the data more than once")
 
-// Decode returns a message in the JSON of Protocol Buffers. As Confluent's serializers write it, the data begins with the
-// place of the message's type in the file: a count and so many indexes, or a single 0 for the first message. Fields that the
-// schema does not have are left out. It returns [document.ErrDataTooLarge] if the JSON would exceed maxBytes.
+// Decode converts a message to the JSON format of Protocol Buffers. As written by Confluent's serializers, the data begins
+// with the path to the message's type within the file: a count followed by that many indexes, or a single 0 for the first
+// message. Fields that the schema does not have are left out. Decode returns [document.ErrDataTooLarge] if the JSON would
+// exceed maxBytes.
 func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	md, data := s.messageOf(data)
 	if md == nil {
@@ -120,11 +121,11 @@ func (s *Schema) named(message string) (protoreflect.MessageDescriptor, error) {
 	return nil, fmt.Errorf("the schema has no message %.200q", message)
 }
 
-// messageSteps is how many values a message counts for: the library takes some hundred bytes for an empty one.
+// messageSteps is how many values a message counts as. The library allocates a few hundred bytes even for an empty message.
 const messageSteps = 4
 
-// isSmall reports whether the library may read a value. It reads what is in a google.protobuf.Any once more for each Any
-// around it, which times counts.
+// isSmall reports whether a JSON value is small enough to pass to the library. The library parses the content of a
+// google.protobuf.Any once more for each enclosing Any; the parameter times is the resulting multiplier.
 func isSmall(v *document.Value, depth, times int, steps *int) bool {
 	if *steps += times * (1 + len(v.Text)/128); v.Kind == document.Object {
 		*steps += messageSteps
@@ -140,8 +141,8 @@ func isSmall(v *document.Value, depth, times int, steps *int) bool {
 	return *steps <= document.MaxDataValues && depth <= 2*maxDepth
 }
 
-// walk finds out what a message would cost before the library reads it. Two bytes of data can be a message, whose JSON
-// has the names of all its fields.
+// walk estimates the cost of decoding a message before the library decodes it. The size of the data is no guide: two bytes
+// can be a whole message, whose JSON has the names of all its fields.
 type walk struct {
 	types           linker.Resolver
 	steps           int
@@ -190,7 +191,7 @@ func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int
 				packed = value
 			}
 		case protowire.StartGroupType:
-			w.steps += size / 64 // it is scanned again at each level
+			w.steps += size / 64 // a group is scanned again at each level of nesting
 			value, _ = protowire.ConsumeGroup(number, value)
 		}
 		fd := w.fieldOf(md, number)
@@ -215,7 +216,7 @@ func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int
 
 // content measures what a google.protobuf.Any contains.
 func (w *walk) content(typeURL, packed []byte, depth int) error {
-	w.steps += 20 // all files are searched
+	w.steps += 20 // the lookup searches all files
 	inner, err := w.types.FindMessageByURL(string(typeURL))
 	if err != nil {
 		return fmt.Errorf("the schema does not have the type %.200q", typeURL)
@@ -228,7 +229,7 @@ func (w *walk) fieldOf(md protoreflect.MessageDescriptor, number protowire.Numbe
 	if fd := md.Fields().ByNumber(number); fd != nil || md.ExtensionRanges().Len() == 0 {
 		return fd
 	}
-	w.steps += 100 // all files are searched
+	w.steps += 100 // the lookup searches all files
 	extension, err := w.types.FindExtensionByNumber(md.FullName(), number)
 	if err != nil {
 		return nil
@@ -242,7 +243,7 @@ func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value
 		return w.spend(1, 0)
 	}
 	if oneof := fd.ContainingOneof(); oneof != nil {
-		w.steps += oneof.Fields().Len() / 8 // the library clears the others
+		w.steps += oneof.Fields().Len() / 8 // the library clears the other fields of the oneof
 	}
 	switch {
 	case fd.Message() != nil && (wire == protowire.BytesType || wire == protowire.StartGroupType):
@@ -264,7 +265,7 @@ func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value
 			}
 		}
 		if err := w.spend(1, 1); err != nil || size < 0 {
-			return err // the library refuses the rest
+			return err // a malformed rest is left for the library to reject
 		}
 		value = value[min(size, len(value)):]
 	}

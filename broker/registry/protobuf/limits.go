@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	maxDepth      = 64     // of brackets in each other, and of messages in a FileDescriptorProto
-	maxStatements = 10_000 // names: of fields, enum values and others
-	// maxTokens limits a file and those that it imports together. The compiler takes some microseconds for each word or sign,
-	// and a plain field has five.
+	maxDepth      = 64     // nesting depth of brackets, and of messages in a FileDescriptorProto
+	maxStatements = 10_000 // number of declared names: fields, enum values and so on
+	// maxTokens limits the tokens of a file and its imports together. The compiler takes a few microseconds per token, and a
+	// plain field has five tokens.
 	maxTokens = 12_000
 	// descriptorBytes is how many bytes of a FileDescriptorProto count as a token.
 	descriptorBytes = 6
-	// maxFullNames limits the length of all full names together. Each field and each enum value gets one, with the names of
-	// the messages around it, so they can be much longer than the schema.
+	// maxFullNames limits the total length of all fully qualified names. Each field and each enum value gets one, which
+	// includes the names of the enclosing messages, so the total can be much longer than the schema.
 	maxFullNames = 4 << 20
 )
 
@@ -74,7 +74,7 @@ func (b *budget) checkText(text string) error {
 	return b.spend(tokens + comments/4 + len(text)/128)
 }
 
-// afterComment returns the last place of the comment that begins at i; i if there is none.
+// afterComment returns the index of the last byte of the comment that starts at i, or i if no comment starts there.
 func afterComment(text string, i int) int {
 	if i+1 == len(text) || text[i+1] != '/' && text[i+1] != '*' {
 		return i
@@ -92,7 +92,7 @@ var errTooMany = fmt.Errorf("more than %d fields and enum values", maxStatements
 
 var errLongNames = errors.New("the names of the schema, each with those around it, are too long")
 
-// names counts what the full names of a file take.
+// names tracks the number and total length of the fully qualified names in a file.
 type names struct{ count, size int }
 
 func (n *names) add(count, length int) error {

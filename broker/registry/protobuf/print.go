@@ -10,8 +10,9 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// AsText returns a schema as the text of a .proto file, which all clients can read. It returns a FileDescriptorProto in base64
-// as it is if that has what the printer does not know: custom options, groups, or an edition. Parse checks the result.
+// AsText returns a schema as the text of a .proto file, which all clients can read. A base64 FileDescriptorProto is returned
+// unchanged if it uses features that the printer does not support: custom options, groups or editions. AsText does not
+// validate the result; Parse does.
 func AsText(schema string) string {
 	file, _, err := new(budget).decode(fileName, schema)
 	if err != nil || file == nil || checkNames(file) != nil {
@@ -132,8 +133,8 @@ func (p *printer) file(f *descriptorpb.FileDescriptorProto) {
 	}
 }
 
-// message writes a message. The messages in it keep their order, because data names them by their places. The field of a map
-// defines one of them too.
+// message writes a message. Nested messages must keep their order, because serialized data refers to them by index. A map
+// field implicitly defines a nested message too.
 func (p *printer) message(m *message) {
 	entries := map[string]int{}
 	for i, inner := range m.NestedType {
@@ -142,7 +143,7 @@ func (p *printer) message(m *message) {
 		}
 	}
 	p.block("message "+m.GetName(), m.Options, func() {
-		next := 0 // the first of m.NestedType that is not written
+		next := 0 // index of the first nested message that has not been written yet
 		nestedBefore := func(end int) {
 			for ; next < end; next++ {
 				p.failed = p.failed || m.NestedType[next].GetOptions().GetMapEntry()
@@ -176,7 +177,7 @@ func (p *printer) message(m *message) {
 	})
 }
 
-// oneof writes the oneof with which fields begin, and returns the fields after it.
+// oneof writes the oneof that fields[0] belongs to, and returns the remaining fields.
 func (p *printer) oneof(m *message, fields []*field) []*field {
 	i := fields[0].GetOneofIndex()
 	if i < 0 || int(i) >= len(m.OneofDecl) {
@@ -188,7 +189,8 @@ func (p *printer) oneof(m *message, fields []*field) []*field {
 			p.field(fields[0], p.typeOf(fields[0]))
 		}
 	})
-	if p.Len() > maxFullNames { // a oneof with a long name, whose fields are not together
+	// If the fields of a oneof are not adjacent, its name is repeated for each run of them, so the output needs a limit.
+	if p.Len() > maxFullNames {
 		p.failed = true
 		return nil
 	}
@@ -220,7 +222,7 @@ func (p *printer) field(f *field, kind string) {
 		switch f.GetType() {
 		case descriptorpb.FieldDescriptorProto_TYPE_STRING:
 			value = quoted(value)
-		case descriptorpb.FieldDescriptorProto_TYPE_BYTES: // a descriptor has it with escapes
+		case descriptorpb.FieldDescriptorProto_TYPE_BYTES: // already escaped in the descriptor
 			value = `"` + value + `"`
 		}
 		options = append(options, "default = "+value)

@@ -27,10 +27,10 @@ type Schema struct {
 	form   string
 }
 
-// fileName is the name of a schema itself, for messages. No import has it.
+// fileName is the file name given to the schema itself, which appears in error messages. No import has this name.
 const fileName = "(schema)"
 
-// compileTime limits how long a schema is linked. The other limits keep it far shorter.
+// compileTime is the time limit for linking a schema. The other limits keep the actual time far shorter.
 const compileTime = 5 * time.Second
 
 // Parse reads a schema. The names of the imports are the paths by which files import them. The files that come with
@@ -45,7 +45,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 		}
 		files[i.Name] = found
 	}
-	form, err := formOf(files[fileName]) // before it is linked
+	form, err := formOf(files[fileName]) // must run before linking, which modifies the descriptor
 	if err != nil {
 		return nil, err
 	}
@@ -97,8 +97,8 @@ func (b *budget) read(name, text string) (found protocompile.SearchResult, err e
 	return found, nil
 }
 
-// decode returns a file that is in base64. It returns nil for the text of a .proto file, in which there is always a
-// character that base64 does not have.
+// decode decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
+// character that is not valid in base64.
 func (b *budget) decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
 	if len(text) > document.MaxTextBytes {
 		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
@@ -156,7 +156,8 @@ func (s *Schema) Serialized() (string, error) {
 	return base64.StdEncoding.EncodeToString(data), err
 }
 
-// Form returns a text that schemas share which differ only in white space and comments. It does not need the imports.
+// Form returns a canonical form of a schema. Schemas that differ only in white space and comments have the same form. It
+// does not need the imports.
 func Form(text string) (string, error) {
 	found, err := new(budget).read(fileName, text)
 	if err != nil {

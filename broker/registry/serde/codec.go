@@ -21,11 +21,11 @@ const MaxBytes = document.MaxDataBytes
 // ErrTooLarge means that a key or a value is too large, too deep or too complex to be converted. It may be valid.
 var ErrTooLarge = document.ErrDataTooLarge
 
-// headerBytes is the size of the byte 0 and the id.
+// headerBytes is the size of the header: the magic byte 0 and the four-byte schema id.
 const headerBytes = 5
 
-// ID returns the id of the schema that a key or a value names. It reports false if the data does not begin as data with
-// a schema does. Other binary data can begin so too.
+// ID returns the schema id at the start of a key or a value. It returns false if the data does not start with such a header.
+// Other binary data can look like a header by chance.
 func ID(data []byte) (id int, ok bool) {
 	if len(data) < headerBytes || data[0] != 0 {
 		return 0, false
@@ -58,8 +58,8 @@ func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err err
 	return c, err
 }
 
-// Decode returns a key or a value as JSON on one line: for Avro in Avro's JSON encoding, for Protobuf in that of
-// Protocol Buffers. It returns ErrTooLarge if the JSON would have more than maxBytes, or than MaxBytes.
+// Decode returns a key or a value as JSON on one line. It uses the standard JSON encoding of Avro or of Protocol Buffers. It
+// returns ErrTooLarge if the JSON would be longer than maxBytes or MaxBytes.
 func (c *Codec) Decode(data []byte, maxBytes int) (text json.RawMessage, err error) {
 	defer fault.Recover(&err)
 	if id, _ := ID(data); id != c.ID {

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// The schemas that a Schemas keeps have so many bytes of text together. Parsed they can take fifty times as much.
+	// maxKeptBytes limits the total text of the schemas that a Schemas caches. Parsed schemas can take fifty times as much.
 	maxKeptBytes = 1 << 20
-	entryBytes   = 1 << 10 // that each schema counts more
+	entryBytes   = 1 << 10 // overhead counted for each cached schema
 	maxImports   = 200
 )
 
 // ErrNoSchema means that a key or a value does not begin with the id of a schema.
 var ErrNoSchema = errors.New("the data does not begin with the id of a schema")
 
-// Schemas gets schemas from a registry, and keeps some. It also keeps that an id is unknown or forbidden, so in a server it
-// should live for one request.
+// Schemas gets schemas from a registry and caches some of them. It also caches that an id is unknown or forbidden, so in a
+// server it should live for only one request.
 type Schemas struct {
 	registry *sr.Client
 	known    map[int]known
@@ -35,7 +35,7 @@ type known struct {
 	err   error
 }
 
-// NewSchemas returns a Schemas with the rights of a client of a registry.
+// NewSchemas returns a Schemas that reads through the given registry client, and so has that client's rights.
 func NewSchemas(registry *sr.Client) *Schemas {
 	return &Schemas{registry: registry, known: map[int]known{}}
 }
@@ -88,7 +88,8 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 	return k.codec, k.err
 }
 
-// loading collects the schemas that one refers to. Each comes after those that it refers to.
+// loading collects the schemas that a schema refers to, directly or indirectly. Each import comes after its own
+// dependencies.
 type loading struct {
 	registry *sr.Client
 	seen     map[string]bool
