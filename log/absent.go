@@ -14,7 +14,7 @@ var errAbsent = errors.New("its directory is missing although it had records: pu
 // any directory.
 func (r *dirLoad) findAbsent() {
 	m := r.manager
-	deleted := map[protocol.TopicPartition]bool{} // and still in the checkpoint, as after a kill
+	deleted := map[protocol.TopicPartition]bool{} // deleted, but possibly still in the checkpoint after a kill
 	for _, x := range r.dir.deletions.waiting {
 		deleted[x.log.partition] = x.name == "" || deleted[x.log.partition]
 	}
@@ -38,9 +38,9 @@ func (m *Manager) NoteAbsentDirs(ids []protocol.UUID) {
 	m.absentDirs = ids
 }
 
-// CheckAbsent returns an error if a partition without a log must not begin with an empty one, because its records are,
-// or were, in a place that is missing now. It is for partitions that the cluster knew before this broker was started.
-// nil means that the partition had no records here.
+// CheckAbsent returns an error if a partition that has no log must not be given an empty one, because its records may be
+// in a directory that is now missing or offline. Call it for partitions that existed before this broker started. A nil
+// result means that the partition had no records on this broker.
 func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 	for _, d := range m.dirs {
 		if err := d.err(); err != nil {
@@ -57,7 +57,7 @@ func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 			"mount its disk, or name it in log.dirs again; if its data is lost, delete the topic", tp, len(m.absentDirs), m.absentDirs)
 	}
 	if absent := m.absent[tp]; absent != nil {
-		m.broken[tp] = absent // its checkpoint is kept, so that the next start knows too
+		m.broken[tp] = absent // keeps its checkpoint entry, so the next start also finds it absent
 		return absent
 	}
 	return nil

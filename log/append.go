@@ -8,11 +8,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Append writes the bytes of one partition of a Produce request, or batches that the
-// broker built itself, as the leader of the partition in opts.LeaderEpoch: they are
-// validated, get their offsets (in place where possible: records is changed), are
-// checked against the producer's state, and written by one pwrite. The records are not
-// kept. Errors are protocol errors as Kafka answers them, or a [StorageError].
+// Append appends records as the partition's leader in opts.LeaderEpoch. records is one partition's data from a Produce
+// request, or batches that the broker built itself. Append validates the batches, assigns their offsets, checks them
+// against the producer state, and writes them with one pwrite. It may modify records in place, but does not retain the
+// slice. An error is either the protocol error that Apache Kafka would return or a [StorageError].
 func (l *Log) Append(records []byte, opts AppendOptions) (AppendInfo, error) {
 	group := [1]GroupAppend{{Records: records, Options: opts}}
 	l.AppendGroup(group[:])
@@ -48,7 +47,7 @@ func validateSettings(tp protocol.TopicPartition, cfg *Config, opts *AppendOptio
 		TimestampType:        cfg.TimestampType,
 		TimestampBeforeMaxMs: durationMs(cfg.TimestampBeforeMax),
 		TimestampAfterMaxMs:  durationMs(cfg.TimestampAfterMax),
-		MaxMessageBytes:      int32(min(max(cfg.MaxMessageSize, 1), math.MaxInt32)), // 0 lets nothing through, as 1 does
+		MaxMessageBytes:      int32(min(max(cfg.MaxMessageSize, 1), math.MaxInt32)), // a limit of 0 rejects every batch, and so does 1
 		CompactedTopic:       cfg.Compact,
 		NowMs:                nowMs,
 		LeaderEpoch:          opts.LeaderEpoch,
@@ -81,8 +80,8 @@ func durationMs(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-// mustSyncLocked reports whether flush.messages requires that what has just been appended is synced before it is
-// acknowledged. If so, it also starts the sync, because the producer may want no acknowledgement.
+// mustSyncLocked reports whether flush.messages requires the records just appended to be synced before they are
+// acknowledged. If so, it also starts the sync, because with acks=0 no request will wait for it.
 func (l *Log) mustSyncLocked(cfg *Config) bool {
 	end := l.logEndOffset.Load()
 	if end-l.durableOffset.Load() < cfg.FlushMessages {
@@ -109,7 +108,7 @@ func (l *Log) commitLocked(producers *ProducerStateManager, endOffset int64) err
 	if err := producers.Commit(endOffset, (*activeTxnAppender)(l)); err != nil {
 		return err
 	}
-	// For most appends the oldest open transaction stays the same, and this check is all that they cost.
+	// Most appends do not change the oldest open transaction, and pay only for this check.
 	if _, unstable := producers.FirstUnstableOffset(); unstable || l.firstUnstable.Load() >= 0 {
 		l.updateFirstUnstableLocked()
 	}
@@ -125,8 +124,7 @@ func (a *activeTxnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	return txnAppender{l, l.segments.Load().active()}.AppendAbortedTxn(t)
 }
 
-// txnAppender adds aborted transactions to the transaction index of a segment, which is
-// made when it gets its first.
+// txnAppender adds aborted transactions to a segment's transaction index. The index is created with its first entry.
 type txnAppender struct {
 	log     *Log
 	segment *segment
@@ -190,7 +188,7 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 		return info, err
 	}
 	if first, parseErr := parseBatchHeader(records, 0); parseErr != nil || first.lastOffset < early.LogEnd {
-		return info, err // it is not what was asked for
+		return info, err // the first batch is unreadable or entirely below the log end offset
 	}
 	if early.First < sourceStart || l.LogStartOffset() == l.LogEndOffset() {
 		err = l.TruncateFullyAndStartAt(early.First, leaderEpoch)
@@ -207,7 +205,7 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 type replicatedSet struct {
 	size         int
 	count        int
-	firstOffset  int64 // of the first batch; the last offset of that, for magic 0 and 1
+	firstOffset  int64 // of the first batch; for magic 0 and 1, that batch's last offset
 	lastOffset   int64
 	maxTimestamp int64
 	lastEpoch    int32
@@ -250,8 +248,8 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 		set.size = pos
 	}
 	if set.legacy {
-		// The first offset of a compressed legacy set is known only after decompressing it. This is a lower bound,
-		// because the offsets of one append differ by less.
+		// The first offset of a compressed legacy message set is known only after decompression. Use a lower bound
+		// instead: the offsets within one append are less than MaxInt32 apart.
 		set.rollOffset = set.lastOffset - math.MaxInt32
 	}
 	return set, nil
@@ -267,7 +265,8 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 	if end := l.logEndOffset.Load(); set.firstOffset < end {
 		return l.refused(), &OutOfOrderOffsetsError{Partition: l.partition, First: set.firstOffset, LogEnd: end}
 	}
-	// Last, because after a full disk only one append a second may try whether there is room again.
+	// Check this last. After the disk has filled up, only one append per second is let through to test for free space, and
+	// that attempt should not be spent on an append that fails the checks above.
 	if err := l.location.Load().dir.refuse(OriginReplication); err != nil {
 		return l.refused(), err
 	}
@@ -277,7 +276,8 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 	if err != nil {
 		return l.refused(), err
 	}
-	if int64(len(records)) > cfg.SegmentSize && set.count > 1 { // a single batch must be copied, though the setting has been lowered since
+	// A single batch must be replicated even if segment.bytes has been lowered below its size since the leader wrote it.
+	if int64(len(records)) > cfg.SegmentSize && set.count > 1 {
 		return l.refused(), protocol.Errorf(protocol.ErrRecordListTooLarge,
 			"Message batch size is %d bytes in append to partition %v, which exceeds the maximum configured segment size of %d.",
 			len(records), l.partition, cfg.SegmentSize)
@@ -293,7 +293,7 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 	if err != nil {
 		producers.Discard()
 		if c := l.epochs.Load(); c != nil {
-			c.TruncateFromEnd(l.logEndOffset.Load()) // epochs that have just been noted, and of which the log has no record
+			c.TruncateFromEnd(l.logEndOffset.Load()) // drop the epochs just added for batches that were not written
 		}
 		return l.refused(), err
 	}
@@ -313,8 +313,8 @@ func (l *Log) prepareReplicatedLocked(producers *ProducerStateManager, records [
 			return err
 		}
 		if magic < 2 {
-			// A leader that still writes old formats has no leader epochs. Without ours, truncation uses the high
-			// watermark, as it does on such a leader.
+			// A leader that still writes the old formats has no leader epochs. Clear this log's epochs too, so that
+			// truncation falls back to the high watermark, as it does on that leader.
 			if c, err := l.epochCacheLocked(); err != nil {
 				return err
 			} else if c.LatestEpoch() >= 0 {
@@ -369,8 +369,8 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	return nil
 }
 
-// undoWriteLocked removes what a failed write may have left from pos on. Otherwise a recovery could find whole batches
-// that were refused. It returns the error of the write.
+// undoWriteLocked truncates the segment at pos to remove whatever a failed write left there. Otherwise recovery could find
+// complete batches whose append was reported as failed. It returns the error of the write.
 func (l *Log) undoWriteLocked(s *segment, pos int64, err error) error {
 	cutErr := l.finishLocked("append to", func() error {
 		o, err := l.acquire(s, false)
@@ -480,7 +480,7 @@ func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
 	}
 	x := &activeIndexes{offsets: offsets, times: times, lastTime: indexEntry{key: noTimestamp}}
 	if e, ok := times.last(); ok && e.key > s.maxTimestamp.Load() {
-		// No batch has that timestamp.
+		// No batch has the timestamp of the last time index entry. Drop the entries above the segment's largest timestamp.
 		_, slot, err := times.lookup(s.maxTimestamp.Load(), false)
 		if err == nil {
 			err = times.truncate(slot + 1)

@@ -19,9 +19,9 @@ type GroupAppend struct {
 // maxGroupBytes is how much of a group is written at once.
 const maxGroupBytes = 64 << 10
 
-// AppendGroup appends each element of a group in order, with the same results as [Log.Append]. Batches that come to
-// lie side by side are written by one pwrite, under one lock: for small batches the system call costs several times as
-// much as their bytes.
+// AppendGroup appends the elements of group in order, with the same results as [Log.Append]. Batches that end up adjacent
+// in the segment are written with a single pwrite, under one acquisition of the lock. For small batches the system call
+// costs several times as much as copying their bytes.
 func (l *Log) AppendGroup(group []GroupAppend) {
 	cfg := l.config.Load()
 	now := l.manager.nowMs()
@@ -98,15 +98,15 @@ type groupWriter struct {
 	at       int // index in the group of the current append
 	from     int // index in the group; the results of all appends before it are final
 	segment  *segment
-	bytes    []byte  // gathered: one batch itself, or several in scratch
-	end      int64   // log end offset after them
-	gathered int     // batches
+	bytes    []byte  // the gathered batches: a single batch in place, or several copied to scratch
+	end      int64   // log end offset after the gathered batches
+	gathered int     // number of gathered batches
 	scratch  *[]byte // nil in a group of one
 	appended bool
 	writeErr error
 }
 
-// append gathers a batch, or writes it at once if it must not wait for others.
+// append adds a batch to the pending write, or writes it immediately if it must be written alone or is the only one left.
 func (w *groupWriter) append(a *GroupAppend) error {
 	l, r := w.log, &a.result
 	if err := l.Err(); err != nil {

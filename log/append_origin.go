@@ -4,13 +4,12 @@ package log
 type AppendOrigin int8
 
 const (
-	// OriginClient is a producer's request: duplicates are found, sequences and
-	// epochs must fit.
+	// OriginClient is a producer's request. Duplicates are detected, and sequence numbers and epochs are checked.
 	OriginClient AppendOrigin = iota
 	// OriginCoordinator is a group or transaction coordinator of this broker: its
 	// batches carry no sequences, only epochs are checked.
 	OriginCoordinator
-	// OriginReplication is a leader's log, copied, or our own log, read again: the
-	// checks were made when it was first written, so nothing is refused.
+	// OriginReplication is a batch that is copied from the leader or replayed from this log. It was checked when it was
+	// first written, so its sequence numbers and epochs are not checked again.
 	OriginReplication
 )

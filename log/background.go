@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// startBackground starts the manager's goroutines: a flusher for each directory, one for all periodic tasks, and one
-// for the progress notes. Progress notes must not wait for the disk, because a start after a kill checks everything
-// that was written since the last note.
+// startBackground starts the manager's goroutines: a flusher for each directory, one for all periodic tasks, and one for
+// the progress notes (see progressFile). The notes have their own goroutine so that a slow disk operation does not delay
+// them: after a kill, the next start must check everything written since the last note.
 func (m *Manager) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
@@ -28,16 +28,16 @@ func (m *Manager) startBackground() {
 	}
 }
 
-// firstCheckpoint is the delay before the recovery points are first written. Until then their file may lack the
-// entries that tell which gaps are losses, see gaps.go. To write them at once would be too early: after a kill under
-// load a sync takes seconds, and the syncs of the metadata would wait for it.
+// firstCheckpoint is the delay before the recovery points are first written. Until then their checkpoint file may lack the
+// entries that distinguish harmless gaps from lost data (see gaps.go). They are not written immediately because, after a
+// kill under load, a sync takes seconds and would hold up the syncs of the metadata store.
 const firstCheckpoint = 5 * time.Second
 
 // runBackground does each task at its interval, one after the other.
 func (m *Manager) runBackground(ctx context.Context) {
 	tasks := []struct {
 		every time.Duration
-		first time.Duration // every if 0
+		first time.Duration // delay before the first run; 0 means the usual interval
 		run   func()
 		next  time.Time
 	}{
@@ -121,7 +121,7 @@ func (m *Manager) RunRetention() {
 	m.wakeBackground()
 }
 
-// RunRolledFlush syncs the segments that were rolled, as is done in the background.
+// RunRolledFlush syncs the segments that have been rolled. Normally the flushers do this in the background.
 func (m *Manager) RunRolledFlush() {
 	for _, d := range m.dirs {
 		d.flusher.step()
@@ -138,9 +138,9 @@ func (m *Manager) RunFlush() {
 	}
 }
 
-// RunUrgent does what should not wait for the next checkpoint. It finishes operations, and repeats syncs that failed
-// for lack of disk space or descriptors. It also writes the recovery points if a log that their file lacks has begun
-// another segment, see gaps.go.
+// RunUrgent does the work that should not wait for the next checkpoint. It finishes interrupted operations and retries
+// syncs that failed for lack of disk space or descriptors. It also writes the recovery point checkpoint if a log that is
+// not listed there yet has rolled a segment (see gaps.go).
 func (m *Manager) RunUrgent() {
 	listed := true
 	for _, d := range m.dirs {
@@ -157,7 +157,7 @@ func (m *Manager) RunUrgent() {
 	}
 }
 
-// RunProgress notes up to where logs have been written, see progressFile.
+// RunProgress records how far each changed log has been written. See progressFile.
 func (m *Manager) RunProgress() {
 	for _, d := range m.dirs {
 		dirty := d.takeDirty()
@@ -193,7 +193,7 @@ func (m *Manager) RunProgress() {
 	}
 }
 
-// writeOlderEpochs writes the leader epochs to their file before there are more than a progress note holds.
+// writeOlderEpochs writes the leader epoch file before the unwritten epochs become too many for a progress note.
 func (l *Log) writeOlderEpochs() error {
 	c := l.epochs.Load()
 	if c == nil || l.failure.Load() != nil || c.unwritten() <= progressEpochs/2 {
@@ -245,8 +245,8 @@ func (l *Log) takeSnapshot() {
 	}
 }
 
-// takeSnapshotLocked writes a producer snapshot that a start can do without. If there is no disk space or descriptor
-// for it, the snapshot is skipped and no error is returned.
+// takeSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
+// lacking, it skips the snapshot and returns no error.
 func (l *Log) takeSnapshotLocked(p *ProducerStateManager, sync bool) error {
 	if err := l.settleTxnsLocked(); err != nil {
 		if isShortage(err) {

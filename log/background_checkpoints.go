@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// RunCheckpoint writes the recovery point checkpoints of the directories where one moved.
+// RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
 func (m *Manager) RunCheckpoint() {
 	m.checkpoint(func(d *dataDir) *atomic.Bool { return &d.recoveryPointsChanged },
 		func(d *dataDir) *CheckpointFile { return d.recoveryPoints },
@@ -20,8 +20,7 @@ func (m *Manager) RunStartCheckpoint() {
 		logStartOf)
 }
 
-// RunWatermarkCheckpoint writes the high watermark checkpoints of the directories where
-// one moved.
+// RunWatermarkCheckpoint writes the high watermark checkpoint of each directory in which a high watermark has changed.
 func (m *Manager) RunWatermarkCheckpoint() {
 	m.checkpoint(func(d *dataDir) *atomic.Bool { return &d.watermarksChanged },
 		func(d *dataDir) *CheckpointFile { return d.highWatermarks },

@@ -21,7 +21,7 @@ type batchHeader struct {
 
 func (h *batchHeader) end() int64 { return h.pos + h.size }
 
-// The bytes that parseBatchHeader wants to see of a batch, as far as it reaches.
+// headerPeekSize is how many bytes of a batch parseBatchHeader needs, unless the batch is shorter.
 const (
 	headerPeekSize     = protocol.BatchOverhead
 	legacyTimestampPos = 18
@@ -29,8 +29,7 @@ const (
 	longScanWindow     = 256 << 10
 )
 
-// CorruptBatchError says that bytes in a segment are no batch. It unwraps to
-// CORRUPT_MESSAGE.
+// CorruptBatchError says that some bytes in a segment are not a valid batch. It unwraps to CORRUPT_MESSAGE.
 type CorruptBatchError struct {
 	Path string
 	Pos  int64
@@ -44,8 +43,8 @@ func (e *CorruptBatchError) Error() string {
 // Unwrap returns CORRUPT_MESSAGE and the cause.
 func (e *CorruptBatchError) Unwrap() []error { return []error{protocol.ErrCorruptMessage, e.Err} }
 
-// parseBatchHeader reads the header at the start of b, which lies at pos in its file.
-// b holds headerPeekSize bytes unless the file ends before.
+// parseBatchHeader parses the header at the start of b. pos is the position of b in its file. b holds headerPeekSize
+// bytes, or fewer at the end of the file.
 func parseBatchHeader(b []byte, pos int64) (batchHeader, error) {
 	h, _, err := parseFullHeader(b, pos)
 	return h, err
@@ -84,28 +83,28 @@ func parseFullHeader(b []byte, pos int64) (h batchHeader, full protocol.RecordBa
 type batchScanner struct {
 	file   File
 	path   string
-	end    int64 // of the batches in the file
+	end    int64 // file position at which the batches end
 	start  int64 // where the walk began
 	next   int64 // where the next batch begins
 	window []byte
-	at     int64 // place of the window in the file
+	at     int64 // file position of the window
 	filled int
 	whole  bool // whole batches will be looked at, not only their headers
 	header batchHeader
 	batch  protocol.RecordBatch // the whole header, if header.magic is 2
 }
 
-// reset starts a walk at pos, which is where a batch begins, up to end.
+// reset starts a new scan from pos to end. A batch must begin at pos.
 func (s *batchScanner) reset(file File, path string, pos, end int64) {
 	s.file, s.path, s.start, s.next, s.end = file, path, pos, pos, end
 	s.at, s.filled, s.header, s.whole = 0, 0, batchHeader{}, false
 }
 
-// newBatchScanner returns a scanner for short walks, or, with a larger window, long ones.
+// newBatchScanner returns a scanner that reads window bytes at a time. Long scans use a larger window.
 func newBatchScanner(window int) *batchScanner { return &batchScanner{window: make([]byte, window)} }
 
-// bytes returns the batch that scan has moved to: from the window, or, if it is not whole
-// in there, read into buf, which grows as needed.
+// bytes returns the current batch. If the whole batch is in the window, the result points into the window. Otherwise the
+// batch is read into buf, which grows as needed.
 func (s *batchScanner) bytes(buf *[]byte) ([]byte, error) {
 	h := &s.header
 	if h.pos >= s.at && h.end() <= s.at+int64(s.filled) {
@@ -144,13 +143,13 @@ func (s *batchScanner) scan() (bool, error) {
 	return true, nil
 }
 
-// peek returns the bytes at pos: a header's worth unless the file ends before.
+// peek returns enough bytes at pos for a header, or fewer at the end of the file.
 func (s *batchScanner) peek(pos int64) ([]byte, error) {
 	want := min(headerPeekSize, s.end-pos)
 	if pos < s.at || pos+want > s.at+int64(s.filled) {
 		size := min(int64(len(s.window)), s.end-pos)
 		if s.header.size > scanWindow && !s.whole {
-			size = want // among big batches there is no use for the bytes behind the header
+			size = want // batches are large here, so a full window would not reach the next header
 		}
 		n, err := s.file.ReadAt(s.window[:size], pos)
 		if int64(n) < want {
@@ -178,8 +177,8 @@ func (s *batchScanner) find(offset int64) (bool, error) {
 	}
 }
 
-// findEnd returns where a region must end that may not extend beyond limit: before the first batch that does.
-// nextOffset is that batch's base offset. ok is false if the walk reached the end of the file first.
+// findEnd scans to the first batch that extends beyond the file position limit, and returns its position and base offset.
+// ok is false if the scan reached the end of the file without finding such a batch.
 func (s *batchScanner) findEnd(limit int64) (pos, nextOffset int64, ok bool, err error) {
 	for {
 		more, err := s.scan()

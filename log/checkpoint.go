@@ -15,10 +15,10 @@ import (
 
 // The checkpoint files of a data directory.
 const (
-	RecoveryPointCheckpointName = "recovery-point-offset-checkpoint" // below it everything is synced
+	RecoveryPointCheckpointName = "recovery-point-offset-checkpoint" // everything below these offsets is synced
 	HighWatermarkCheckpointName = "replication-offset-checkpoint"    // high watermarks
-	LogStartCheckpointName      = "log-start-offset-checkpoint"      // where DeleteRecords has moved it
-	CleanerOffsetCheckpointName = "cleaner-offset-checkpoint"        // up to where compaction has come
+	LogStartCheckpointName      = "log-start-offset-checkpoint"      // log start offsets raised by DeleteRecords
+	CleanerOffsetCheckpointName = "cleaner-offset-checkpoint"        // how far each log has been compacted
 	checkpointVersion           = 0
 	checkpointMaxFileSize       = 256 << 20 // a million partitions with the longest names
 )
@@ -32,9 +32,8 @@ type PartitionOffset struct {
 	Offset    int64
 }
 
-// CheckpointFile is a file of a data directory that holds an offset for each of its
-// partitions: a line with the version, 0, a line with the number of entries, and a line
-// for each, topic, partition and offset with blanks between.
+// CheckpointFile is a file in a data directory that holds one offset per partition. Its first line is the version (0) and
+// its second line is the number of entries. Each further line has a topic, a partition and an offset, separated by spaces.
 //
 // It may be used by any goroutine.
 type CheckpointFile struct {
@@ -98,7 +97,7 @@ func ParseOffsetCheckpoint(b []byte) ([]PartitionOffset, error) {
 			return fmt.Errorf("%q is not an offset", fields[2])
 		}
 		if string(fields[0]) != topic {
-			topic = string(fields[0]) // shared by its partitions if they are together
+			topic = string(fields[0]) // consecutive entries of a topic share one string
 		}
 		entries = append(entries, PartitionOffset{Partition: protocol.TopicPartition{Topic: topic, Partition: int32(partition)}, Offset: offset})
 		return nil
@@ -137,9 +136,9 @@ func appendCheckpointHeader(dst []byte, count int) []byte {
 	return append(dst, '\n')
 }
 
-// parseCheckpoint reads the version and count of a checkpoint file and hands the fields of
-// each line to entry. Like Apache's it takes an empty file, and one with only a version,
-// for one without entries. Errors are [ErrCorruptCheckpoint] and name the line.
+// parseCheckpoint reads the version and count of a checkpoint file and passes the fields of each further line to entry.
+// Like Apache Kafka, it treats an empty file, or one with only a version, as having no entries. Errors wrap
+// [ErrCorruptCheckpoint] and name the line.
 func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error) error {
 	line, rest := cutLine(b)
 	if len(b) == 0 {
@@ -177,14 +176,14 @@ func parseCheckpoint(b []byte, fieldCount int, entry func(fields [][]byte) error
 	return nil
 }
 
-// cutLine cuts the first line off b, without its end.
+// cutLine splits b after its first line. The returned line has no line terminator.
 func cutLine(b []byte) (line, rest []byte) {
 	line, rest, _ = bytes.Cut(b, []byte{'\n'})
 	return bytes.TrimSuffix(line, []byte{'\r'}), rest
 }
 
-// splitBlanks is bytes.Fields into fields, for blanks in the middle only and at most as
-// many as fields has room for.
+// splitBlanks splits line at spaces and tabs and appends the parts to fields. Unlike bytes.Fields, it returns empty fields
+// for leading and trailing blanks. It stops when there are more parts than fields has capacity for.
 func splitBlanks(fields [][]byte, line []byte) [][]byte {
 	start := 0
 	for i := 0; i <= len(line); i++ {

@@ -25,7 +25,7 @@ func readCleanShutdown(fsys FS, dir string) (clean bool, epoch int64, err error)
 		BrokerEpoch int64 `json:"brokerEpoch"`
 	}{-1}
 	if json.Unmarshal(b, &marker) != nil {
-		return true, -1, nil // that there is a marker is enough
+		return true, -1, nil // the marker's presence alone proves a clean shutdown
 	}
 	return true, marker.BrokerEpoch, nil
 }

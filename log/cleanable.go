@@ -19,8 +19,7 @@ func (l *Log) CleanableSegments() []CleanableSegment {
 	return cleanable
 }
 
-// AbortedTxnsIn returns the aborted transactions that overlap the offsets from up to, not
-// including, to.
+// AbortedTxnsIn returns the aborted transactions that overlap the offset range [from, to).
 func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 	for {
 		seen := l.seen()
@@ -237,8 +236,8 @@ func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) er
 		return err
 	}
 	if err := l.renameSegment(c.segment, cleanedSuffix, swapSuffix); err != nil {
-		// Some files may be renamed already. The .cleaned files must be removed last: if a start finds only .swap
-		// files, it takes them for a finished pass.
+		// Some files may have been renamed already. Remove the .cleaned files last: if the next start finds only .swap
+		// files, it assumes that the compaction pass was complete.
 		c.file.Close()
 		c.file = nil // there is nothing left to discard
 		if undoErr := l.finishLocked("replace segments of", func() error {
@@ -293,7 +292,7 @@ func (l *Log) replaceLocked(c *cleanedSegment, segments segmentList, first, coun
 	})
 }
 
-// deleteReplacedLocked deletes the files of dead, a segment that has been replaced by another.
+// deleteReplacedLocked deletes the files of a segment (dead) that compaction has replaced with another (by).
 func (l *Log) deleteReplacedLocked(dead, by *segment, producers *ProducerStateManager, delay time.Duration) error {
 	if err := l.closeSegmentLocked(dead); err != nil {
 		return err
@@ -308,14 +307,13 @@ func (l *Log) deleteReplacedLocked(dead, by *segment, producers *ProducerStateMa
 	}
 	if path, ok := producers.ForgetSnapshot(dead.baseOffset); ok {
 		if err := l.deleteLater(path, delay); isDiskError(err) {
-			return err // else it stays until the next start removes it
+			return err // other errors are ignored: the next start removes the file
 		}
 	}
 	return nil
 }
 
-// renameSegment changes what the names of a segment's files end in. It can be called again if
-// it failed.
+// renameSegment changes the extra suffix of a segment's files. It can be called again after a failure.
 func (l *Log) renameSegment(s *segment, from, to string) error {
 	dir := l.Dir()
 	for _, suffix := range segmentSuffixes {
@@ -323,7 +321,7 @@ func (l *Log) renameSegment(s *segment, from, to string) error {
 		err := l.fs().Rename(path+from, path+to)
 		if isNotExist(err) {
 			if _, statErr := l.fs().Stat(path + to); statErr == nil || suffix == TxnIndexSuffix {
-				continue // there was none, or it has its name already
+				continue // already renamed, or the segment has no transaction index
 			}
 		}
 		if err != nil {

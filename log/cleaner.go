@@ -18,7 +18,7 @@ import (
 // CleanerOptions says how a [Cleaner] works. The zero value of a field means its default.
 type CleanerOptions struct {
 	Dirs              []string                    // data directories, for the checkpoints
-	Logs              iter.Seq[CleanableLog]      // all logs there are, whenever asked; required
+	Logs              iter.Seq[CleanableLog]      // yields all logs that exist at the time of the call; required
 	Threads           int                         // log.cleaner.threads; 1
 	DedupeBufferSize  int64                       // log.cleaner.dedupe.buffer.size, for all threads together; 128 MiB
 	LoadFactor        float64                     // log.cleaner.io.buffer.load.factor; 0.9
@@ -67,11 +67,11 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 // Any goroutine may call its methods. Memory is bounded by DedupeBufferSize and IOBufferSize, except for batches
 // larger than the latter, and is released after each compaction.
 type Cleaner struct {
-	opts     CleanerOptions // but for what cleanerSettings has
+	opts     CleanerOptions // Configure does not update this; see the settings field
 	throttle cleanerThrottle
 
 	mu          sync.Mutex
-	changed     sync.Cond // a partition's state has
+	changed     sync.Cond // broadcast when the state of a partition changes
 	partitions  map[protocol.TopicPartition]*cleanerState
 	uncleanable map[protocol.TopicPartition]struct{}
 	dirs        map[string]*cleanerDir
@@ -97,7 +97,7 @@ func (o CleanerOptions) settings() (cleanerSettings, error) {
 	return cleanerSettings{o.Threads, o.DedupeBufferSize, o.IOBufferSize, o.MaxBytesPerSecond, o.Backoff}, nil
 }
 
-// cleanerState is there while a partition is being worked on or paused.
+// cleanerState exists for a partition only while the cleaner is working on it or it is paused.
 type cleanerState struct {
 	busy   bool
 	stop   bool // the goroutine that works on the partition must end soon
@@ -107,13 +107,13 @@ type cleanerState struct {
 type cleanerDir struct {
 	file    *CheckpointFile
 	offsets map[protocol.TopicPartition]int64 // first dirty offsets
-	writing sync.Mutex                        // taken before Cleaner.mu, so that older contents never follow newer
+	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
 }
 
 // CleanerStatus is for metrics.
 type CleanerStatus struct {
-	LastRun            time.Time // when logs were last looked through
-	MaxDirtyRatio      float64   // of the dirtiest log then
+	LastRun            time.Time // when the logs were last assessed
+	MaxDirtyRatio      float64   // of the dirtiest log at that time
 	MaxOverdue         time.Duration
 	UncleanableCount   int
 	LastPass           CleanStats
@@ -121,8 +121,8 @@ type CleanerStatus struct {
 	LastMapUtilization float64
 }
 
-// NewCleaner reads the checkpoints of the data directories. One that cannot be read is
-// taken for empty: its logs are compacted from their start again.
+// NewCleaner creates a cleaner and reads the cleaner checkpoints of the data directories. An unreadable checkpoint is
+// treated as empty, so the logs in its directory are compacted from the beginning again.
 func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 	o := opts.withDefaults()
 	if o.Logs == nil {
@@ -155,9 +155,8 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 	return c, nil
 }
 
-// Configure takes the options that may change while the cleaner runs: Threads,
-// DedupeBufferSize, IOBufferSize, MaxBytesPerSecond and Backoff. As on Apache Kafka the
-// compactions under way end then, and begin anew.
+// Configure applies the options that may change while the cleaner runs: Threads, DedupeBufferSize, IOBufferSize,
+// MaxBytesPerSecond and Backoff. As in Apache Kafka, a change aborts and restarts the compactions in progress.
 func (c *Cleaner) Configure(opts CleanerOptions) error {
 	o := opts.withDefaults()
 	o.LoadFactor = c.opts.LoadFactor
@@ -185,7 +184,7 @@ func (c *Cleaner) Options() CleanerOptions {
 	return o
 }
 
-// current returns the settings in force, and what is closed when they are no longer.
+// current returns the current settings and a channel that is closed when they change.
 func (c *Cleaner) current() (cleanerSettings, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,8 +243,8 @@ func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 	return filthiest != nil, errors.Join(err, c.deleteOldSegments(ctx))
 }
 
-// grabFilthiest looks through all logs and takes the one with the highest ratio of dirty
-// bytes, if that or its age asks for compaction.
+// grabFilthiest assesses all logs. Among those that are due for compaction, by dirty ratio or by age, it claims and
+// returns the one with the highest dirty ratio.
 func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	nowMs := c.opts.Now().UnixMilli()
 	status := CleanerStatus{LastRun: c.opts.Now()}
@@ -297,7 +296,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	status.UncleanableCount = len(c.uncleanable)
 	status.LastPass, status.LastPassDuration, status.LastMapUtilization = c.status.LastPass, c.status.LastPassDuration, c.status.LastMapUtilization
 	c.status = status
-	// Paused, or taken by another goroutine, since it was looked at?
+	// The log may have been paused, or claimed by another goroutine, since it was assessed.
 	if filthiest != nil && !c.takeLocked(filthiest.partition) {
 		filthiest = nil
 	}
@@ -353,7 +352,7 @@ func (c *Cleaner) markUncleanable(tp protocol.TopicPartition) {
 	c.uncleanable[tp] = struct{}{}
 }
 
-// compact runs one pass over a log that has been taken.
+// compact runs one pass over a log that grabFilthiest has claimed.
 func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	started := c.opts.Now()
 	settings, _ := c.current()
@@ -444,7 +443,7 @@ func (c *Cleaner) deleteOldSegments(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Status returns the results of the last look through the logs and of the last pass.
+// Status returns the results of the last assessment of the logs and of the last pass.
 func (c *Cleaner) Status() CleanerStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -4,8 +4,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// updateCheckpoints changes the first dirty offsets of a data directory and writes the
-// file if change says that anything did.
+// updateCheckpoints calls change with the first dirty offsets of a data directory. If change reports that it modified
+// them, the checkpoint file is rewritten.
 func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol.TopicPartition]int64) bool) error {
 	c.mu.Lock()
 	d := c.dirs[dir]
@@ -38,8 +38,8 @@ func (c *Cleaner) setCheckpoint(dir string, tp protocol.TopicPartition, offset i
 	})
 }
 
-// setCheckpointUnlessStopped is for the end of a pass. One that was asked to stop leaves
-// the checkpoint as it was, as in Apache: the next pass does no harm to what is clean.
+// setCheckpointUnlessStopped sets the checkpoint at the end of a pass. If the pass was asked to stop, the checkpoint stays
+// unchanged, as in Apache Kafka. That is safe, because compacting the same records again does no harm.
 func (c *Cleaner) setCheckpointUnlessStopped(dir string, tp protocol.TopicPartition, offset int64) error {
 	return c.updateCheckpoints(dir, func(offsets map[protocol.TopicPartition]int64) bool {
 		if c.partitions[tp].stop {
@@ -50,8 +50,8 @@ func (c *Cleaner) setCheckpointUnlessStopped(dir string, tp protocol.TopicPartit
 	})
 }
 
-// Checkpoint is the first offset of a partition that has not been compacted, if it was
-// compacted at all.
+// Checkpoint returns the first offset of a partition that has not been compacted. The boolean is false if the partition
+// has no checkpoint.
 func (c *Cleaner) Checkpoint(dir string, tp protocol.TopicPartition) (int64, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

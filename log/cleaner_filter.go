@@ -17,7 +17,7 @@ type batchFilter struct {
 	nowMs             int64
 	deleteRetentionMs int64
 	keepLegacyDeletes bool  // keep tombstones of magic 0 and 1
-	upperBound        int64 // where the part begins that is not compacted yet
+	upperBound        int64 // first offset of the part that may not be compacted yet
 
 	records protocol.RecordsBuffer
 	builder protocol.BatchBuilder
@@ -26,14 +26,14 @@ type batchFilter struct {
 	stats   *CleanStats
 }
 
-// keptBatch says what a batch has become.
+// keptBatch describes what is left of a batch after filtering.
 type keptBatch struct {
 	lastOffset   int64
 	maxTimestamp int64
 	recordCount  int
 }
 
-// filter appends to dst what is to be kept of the batch, whose header is h, if anything.
+// filter appends the surviving part of batch to dst, and reports whether there was any. h is the batch's header.
 func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) ([]byte, keptBatch, bool, error) {
 	canDiscard, err := f.txns.onBatch(h, batch)
 	if err != nil {
@@ -46,7 +46,7 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 		horizonMs, set := h.DeleteHorizon()
 		discardRecords = canDiscard && set && horizonMs <= f.nowMs
 	}
-	// The batch before the uncompacted part stays, so that the log has no gap there.
+	// Keep the last batch before the uncompacted part, even if it becomes empty, so that the log has no gap there.
 	keepEmpty := h.Magic >= 2 && (f.isLastOfProducer(h) || h.NextOffset() == f.upperBound)
 	if discardRecords && !keepEmpty {
 		f.stats.RecordsRead += int64(max(h.RecordCount, 0))
@@ -82,7 +82,7 @@ func (f *batchFilter) isLastOfProducer(h *protocol.RecordBatch) bool {
 	return h.IsControl() && h.ProducerEpoch == last.ProducerEpoch
 }
 
-// chosenRecords summarizes the records that choose has selected. The bits in kept name the records themselves.
+// chosenRecords summarizes the records that choose selected. batchFilter.kept says which records they are.
 type chosenRecords struct {
 	total, count int
 	tombstones   bool // among the kept ones
@@ -124,7 +124,7 @@ func (f *batchFilter) choose(h *protocol.RecordBatch, batch []byte, discardRecor
 
 func (f *batchFilter) isKept(h *protocol.RecordBatch, r *protocol.Record) bool {
 	if r.Offset > f.offsets.latestOffset {
-		return true // the map does not reach so far
+		return true // the offset map does not cover this record
 	}
 	if r.Key == nil {
 		f.stats.InvalidRecords++
@@ -152,7 +152,7 @@ func (f *batchFilter) write(dst []byte, h *protocol.RecordBatch, batch []byte, c
 	if c.count == c.total && !setHorizon && !c.oddMagic {
 		return append(dst, batch...), keptBatch{h.LastOffset(), h.MaxTimestamp, c.count}, true, nil
 	}
-	// The batch gets a new checksum, so the old one must be verified before.
+	// The batch will get a new checksum, which would hide existing corruption. Verify the old checksum first.
 	if err := protocol.CheckCRC(batch); err != nil {
 		return dst, keptBatch{}, false, fmt.Errorf("batch at offset %d: %w", h.BaseOffset, err)
 	}
@@ -173,8 +173,8 @@ func (f *batchFilter) write(dst []byte, h *protocol.RecordBatch, batch []byte, c
 	return dst, keptBatch{h.LastOffset(), maxTimestamp, c.count}, true, err
 }
 
-// rebuild writes a batch with the chosen records. It keeps the base offset and the last offset of the original batch,
-// whatever records are left, and with them the sequences.
+// rebuild writes a batch with the chosen records. No matter which records are left, it preserves the base offset and last
+// offset of the original batch, and therefore also its sequence numbers.
 func (f *batchFilter) rebuild(dst []byte, h *protocol.RecordBatch, batch []byte, horizonMs int64) ([]byte, error) {
 	opts := protocol.BatchOptions{
 		BaseOffset:      h.BaseOffset,
@@ -214,8 +214,8 @@ func (f *batchFilter) eachKept(h *protocol.RecordBatch, batch []byte, fn func(*p
 	})
 }
 
-// emptiedHeader is the batch without its records: no codec, no delete horizon, no base
-// timestamp, and a checksum of its own.
+// emptiedHeader returns the header of an empty batch that replaces h. It has no codec, delete horizon or base timestamp,
+// and its checksum is recomputed.
 func emptiedHeader(h *protocol.RecordBatch) []byte {
 	empty := protocol.RecordBatch{
 		BaseOffset:      h.BaseOffset,

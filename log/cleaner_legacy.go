@@ -9,14 +9,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// legacyWriter writes message sets of magic 0 and 1, for compaction keeps a batch in the
-// format it has.
+// legacyWriter writes message sets of magic 0 and 1. It is needed because compaction preserves each batch's format.
 type legacyWriter struct {
 	set []byte
 }
 
-// writeLegacy appends the chosen records of a legacy message that wraps a compressed set,
-// as such a message again.
+// writeLegacy appends a compressed legacy wrapper message that contains only the chosen records of the original one.
 func (f *batchFilter) writeLegacy(dst []byte, h *protocol.RecordBatch, batch []byte) ([]byte, error) {
 	f.legacy.set = f.legacy.set[:0]
 	first, last, maxTimestamp := int64(-1), int64(-1), int64(-1)
@@ -34,7 +32,7 @@ func (f *batchFilter) writeLegacy(dst []byte, h *protocol.RecordBatch, batch []b
 		last, maxTimestamp = r.Offset, max(maxTimestamp, r.Timestamp)
 		offset := r.Offset
 		if h.Magic == 1 {
-			offset -= first // inner offsets count from 0; the wrapper has the last one's own
+			offset -= first // inner offsets are relative; the wrapper has the last absolute offset
 		}
 		f.legacy.set = appendLegacyMessage(f.legacy.set, h.Magic, offset, attributes, r.Timestamp, r.Key, r.Value)
 		return nil
@@ -74,7 +72,7 @@ func appendLegacyMessage(dst []byte, magic int8, offset int64, attributes byte, 
 	return dst
 }
 
-// appendSized appends a length and the bytes; nil is -1 and nothing.
+// appendSized appends the length of b and then b. A nil slice is written as the length -1.
 func appendSized(dst, b []byte) []byte {
 	if b == nil {
 		return binary.BigEndian.AppendUint32(dst, 1<<32-1)

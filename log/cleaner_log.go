@@ -19,8 +19,7 @@ type CleanableLog interface {
 	// CleanableSegments returns all segments, oldest first; the last is the active one.
 	CleanableSegments() []CleanableSegment
 
-	// AbortedTxnsIn returns the aborted transactions that overlap the offsets from up to,
-	// not including, to.
+	// AbortedTxnsIn returns the aborted transactions that overlap the offset range [from, to).
 	AbortedTxnsIn(from, to int64) ([]AbortedTxn, error)
 
 	// LastRecordsOfProducers returns what must be kept of each active producer.
@@ -61,8 +60,8 @@ type CleanableSegment interface {
 	FirstBatchTimestamp() (int64, error)
 	// NextOffset is one past the last offset in the segment.
 	NextOffset() (int64, error)
-	// PositionBefore returns a place in the file at which a batch begins and before which
-	// there are only offsets below offset, by the offset index.
+	// PositionBefore uses the offset index to find a file position at which a batch begins. All batches before that
+	// position have offsets below offset.
 	PositionBefore(offset int64) (int64, error)
 	// ReadAt reads the file of batches.
 	ReadAt(p []byte, pos int64) (int, error)
@@ -73,14 +72,12 @@ type CleanedSegment interface {
 	AbortedTxnAppender
 
 	Size() int64
-	// Append writes whole batches and adds to the indexes, one entry at most. lastOffset is the last offset
-	// of the last batch, maxTimestamp the largest of them and offsetOfMaxTimestamp the
-	// last offset of the batch that has it. The bytes are not kept.
+	// Append writes whole batches and updates the indexes. lastOffset is the last offset of the last batch. maxTimestamp
+	// is the largest timestamp in the batches, and offsetOfMaxTimestamp is the last offset of the batch that has it.
+	// Append does not retain batches.
 	Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp int64, batches []byte) error
-	// Seal makes the segment what an inactive one is: indexes trimmed, all synced, and
-	// modified stamped on its files.
+	// Seal completes the indexes, syncs all files, and sets their modification time to modified.
 	Seal(modified time.Time) error
-	// Discard closes and deletes the files. It may follow any other call, but a
-	// successful ReplaceSegments.
+	// Discard closes and deletes the files. It may be called at any time except after a successful ReplaceSegments.
 	Discard() error
 }

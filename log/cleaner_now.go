@@ -5,9 +5,9 @@ import (
 	"errors"
 )
 
-// RunCompaction compacts all logs for which that is due, and returns when it is done. It is for tests that move the clock.
-// Their producers do not follow the clock, so RunCompaction first rolls the active segments that a record with the present
-// time would roll.
+// RunCompaction compacts all logs that are due and returns when it is done. It is for tests that advance a fake clock.
+// Producers in such tests do not use that clock, so their records would not trigger a roll. RunCompaction therefore first
+// rolls each active segment that a record with the clock's current time would roll.
 func (m *Manager) RunCompaction(ctx context.Context) error {
 	if m.cleaner == nil {
 		return nil
@@ -19,7 +19,7 @@ func (m *Manager) RunCompaction(ctx context.Context) error {
 			errs = append(errs, l.rollIfOld())
 		}
 	}
-	// A pass takes one log. The bound is for logs that stay due, such as those to which producers write all the time.
+	// Each pass compacts one log. The loop is bounded because a log may stay due, for example under constant writes.
 	for range 2*len(logs) + 1 {
 		m.cleaner.awaitPasses()
 		cleaned, err := m.cleaner.CleanOnce(ctx)

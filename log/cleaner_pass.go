@@ -22,8 +22,8 @@ type CleanStats struct {
 	MapFull        bool  // the dirty part did not fit the map; the next pass goes on
 }
 
-// cleanerPass is one compaction of one log. Its memory, the map above all, is made for
-// the pass and let go with it.
+// cleanerPass is one compaction of one log. Its memory, mostly the offset map, is allocated for the pass and freed
+// afterwards.
 type cleanerPass struct {
 	log                    CleanableLog
 	config                 *Config
@@ -47,8 +47,8 @@ func (p *cleanerPass) clean() (nextDirtyOffset int64, err error) {
 	endOffset := p.offsets.latestOffset + 1
 
 	segments := p.log.CleanableSegments()
-	// Tombstones of magic 0 and 1 have no delete horizon. They go delete.retention.ms
-	// after the last clean segment was written.
+	// Tombstones of magic 0 and 1 have no delete horizon. They are dropped once their segment is at least
+	// delete.retention.ms older than the last clean segment.
 	legacyHorizonMs := int64(0)
 	if clean := segmentsIn(segments, 0, p.firstDirtyOffset); len(clean) > 0 {
 		legacyHorizonMs = clean[len(clean)-1].LastModified().UnixMilli() - p.config.DeleteRetention.Milliseconds()
@@ -62,8 +62,7 @@ func (p *cleanerPass) clean() (nextDirtyOffset int64, err error) {
 	return endOffset, nil
 }
 
-// segmentsIn returns the segments that may hold offsets from from up to, not including,
-// to.
+// segmentsIn returns the segments that may hold offsets in the range [from, to).
 func segmentsIn(segments []CleanableSegment, from, to int64) []CleanableSegment {
 	if from >= to {
 		return nil
@@ -102,7 +101,7 @@ func (p *cleanerPass) buildOffsetMap() error {
 			p.stats.MapFull = true
 			return nil
 		}
-		p.offsets.noteLatest(next - 1) // there may be no records up to there
+		p.offsets.noteLatest(next - 1) // the segment's last record may be below this offset
 	}
 	return nil
 }
@@ -143,9 +142,8 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 	return false, err
 }
 
-// readBatches calls fn for each batch of the segment from position on, and after each
-// buffer of them flush, unless that is nil. The buffer grows for a larger batch, and
-// shrinks again at the end.
+// readBatches calls fn for each batch of the segment, starting at position. If flush is not nil, it is called after each
+// full read buffer has been processed. The buffer grows temporarily if a batch does not fit.
 func (p *cleanerPass) readBatches(segment CleanableSegment, position int64, bytesRead *int64,
 	fn func(h *protocol.RecordBatch, batch []byte) error, flush func() error) error {
 	size, usual := segment.Size(), p.buffer
@@ -166,7 +164,8 @@ func (p *cleanerPass) readBatches(segment CleanableSegment, position int64, byte
 		}
 		done, need, err := eachBatch(b, fn)
 		if err == nil && done == 0 {
-			// Not one whole batch. There are as many bytes as it claims, so they may be read.
+			// The buffer does not hold even one whole batch. Grow it, but only if the segment really has as many bytes as
+			// the batch claims.
 			if int64(need) > size-position {
 				err = protocol.ErrBatchTruncated
 			} else {
@@ -187,10 +186,10 @@ func (p *cleanerPass) readBatches(segment CleanableSegment, position int64, byte
 	return nil
 }
 
-// eachBatch calls fn for each whole batch in b. It returns the bytes they take and, if b
-// ends within a batch, the size of that one.
+// eachBatch calls fn for each whole batch in b. done is the total size of those batches. If b ends in the middle of a
+// batch, need is the number of bytes required to make progress with it.
 func eachBatch(b []byte, fn func(h *protocol.RecordBatch, batch []byte) error) (done, need int, err error) {
-	var h protocol.RecordBatch // one for all, as fn makes it escape
+	var h protocol.RecordBatch // declared once, because passing it to fn moves it to the heap
 	for done < len(b) {
 		_, _, size, err := protocol.PeekBatch(b[done:])
 		if errors.Is(err, protocol.ErrBatchTruncated) {
@@ -265,8 +264,8 @@ func (p *cleanerPass) cleanGroup(group []CleanableSegment, txns *cleanedTransact
 		stats:             &p.stats,
 	}
 	for i, segment := range group {
-		// All aborted transactions of the segment, cleaned before or not: the transaction
-		// index of the new segment is made from them.
+		// Load all aborted transactions of the segment, even if it has been compacted before. The transaction index of the
+		// new segment is built from them.
 		var next int64
 		if i+1 < len(group) {
 			next = group[i+1].BaseOffset()

@@ -33,9 +33,9 @@ func (l *logToClean) isDue() bool {
 	return l.overdueMs > 0 && l.cleanableBytes > 0 || l.ratio() > l.config.MinDirtyRatio
 }
 
-// assess finds out what may be compacted of a log: from the checkpoint, or the log start
-// offset if that is no offset of the log, up to the active segment, the last stable
-// offset, or the first segment with a record younger than min.compaction.lag.ms.
+// assess determines which part of a log can be compacted. That part starts at the checkpoint, or at the log start offset
+// if the checkpoint is missing or outside the log. It ends at the earliest of: the active segment, the last stable offset,
+// and the first segment with a record younger than min.compaction.lag.ms.
 func assess(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs int64) (*logToClean, error) {
 	l := &logToClean{log: log, config: log.Config(), partition: log.Partition()}
 	logStartOffset := log.LogStartOffset()
@@ -81,7 +81,7 @@ func assess(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs int64)
 	return l, err
 }
 
-// compactionOverdue says by how much the oldest dirty record is older than it may be.
+// compactionOverdue returns by how many milliseconds the oldest dirty record has exceeded max.compaction.lag.ms.
 func compactionOverdue(dirty []CleanableSegment, cleanUntilMs int64) (int64, error) {
 	if cleanUntilMs <= 0 {
 		return 0, nil

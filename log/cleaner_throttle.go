@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// cleanerThrottle holds the compaction of all logs together to a number of bytes a
-// second, read and written.
+// cleanerThrottle limits the bytes per second that compaction reads and writes, summed over all logs.
 type cleanerThrottle struct {
 	mu        sync.Mutex
-	perSecond float64       // 0 is unlimited
-	free      time.Time     // when the bytes so far will have been paid for
-	changed   chan struct{} // closed by set, so that goroutines that wait at the old rate go on; nil if none has waited since
+	perSecond float64   // 0 is unlimited
+	free      time.Time // when the bytes counted so far will be within the rate
+	// changed is closed by set to wake goroutines that are waiting at the old rate. It is nil until the next wait.
+	changed chan struct{}
 }
 
 func (t *cleanerThrottle) set(perSecond float64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.perSecond, t.free = perSecond, time.Time{} // what is owed was owed at the old rate
+	t.perSecond, t.free = perSecond, time.Time{} // forget the delay accumulated at the old rate
 	if t.changed != nil {
 		close(t.changed)
 		t.changed = nil
 	}
 }
 
-// wait returns when bytes more are within the rate, or when ctx is done. Unused time is not saved up.
+// wait blocks until the rate allows the given number of bytes, or until ctx is done. Idle time earns no credit.
 func (t *cleanerThrottle) wait(ctx context.Context, bytes int) error {
 	delay, changed := t.take(time.Now(), bytes)
 	if delay <= 0 {

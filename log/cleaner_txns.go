@@ -12,10 +12,10 @@ import (
 type cleanedTransactions struct {
 	index AbortedTxnAppender // of the cleaned segment; nil while the offset map is built
 
-	aborted []AbortedTxn          // not yet begun, by descending first offset
+	aborted []AbortedTxn          // not reached yet, sorted by descending first offset
 	ongoing map[int64]*ongoingTxn // aborted ones that have begun, by producer id
-	// Producers with a batch in the walked part that no marker has ended yet and that
-	// belongs to no aborted transaction.
+	// committed has the producers that are in the middle of a transaction that is not aborted: the scan has seen one of
+	// its batches, but not its marker yet.
 	committed map[int64]struct{}
 }
 
@@ -28,8 +28,8 @@ func newCleanedTransactions() *cleanedTransactions {
 	return &cleanedTransactions{ongoing: make(map[int64]*ongoingTxn), committed: make(map[int64]struct{})}
 }
 
-// add adds aborted transactions of the part about to be walked. One that spans two parts
-// comes twice, which is harmless.
+// add adds the aborted transactions of the part of the log that is scanned next. A transaction that spans two parts is
+// added twice, which is harmless.
 func (c *cleanedTransactions) add(txns []AbortedTxn) {
 	c.aborted = append(c.aborted, txns...)
 	slices.SortStableFunc(c.aborted, func(a, b AbortedTxn) int { return cmp.Compare(b.FirstOffset, a.FirstOffset) })
@@ -65,7 +65,7 @@ func (c *cleanedTransactions) onBatch(h *protocol.RecordBatch, batch []byte) (ca
 
 func (c *cleanedTransactions) onControlBatch(h *protocol.RecordBatch, batch []byte) (canDiscard bool, err error) {
 	if h.RecordCount <= 0 {
-		return true, nil // emptied before
+		return true, nil // an earlier pass emptied this batch
 	}
 	typ, err := parseControlType(h, batch)
 	if err != nil {

@@ -7,17 +7,17 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Config is the effective settings of one topic's logs: the topic's own over the
-// broker's over the defaults. It is immutable; a change is a new Config given to
-// [Log.SetConfig]. Logs of topics without settings of their own share one.
+// Config holds the effective settings of one topic's logs. Topic settings override broker settings, which override the
+// defaults. A Config is immutable: to change a setting, pass a new one to [Log.SetConfig]. The logs of all topics without
+// overrides share one Config.
 //
-// Durations and sizes that Kafka lets be unlimited are -1 (or the largest value) then.
+// Where Kafka allows a duration or size to be unlimited, that is represented by -1 or by the type's largest value.
 type Config struct {
 	SegmentSize   int64         // segment.bytes
 	SegmentAge    time.Duration // segment.ms
 	SegmentJitter time.Duration // segment.jitter.ms
 	MaxIndexSize  int64         // segment.index.bytes
-	IndexInterval int64         // index.interval.bytes: batches between two index entries
+	IndexInterval int64         // index.interval.bytes: bytes between two index entries
 	Preallocate   bool          // preallocate
 
 	FlushMessages   int64         // flush.messages: records between two forced flushes
@@ -36,8 +36,8 @@ type Config struct {
 
 	MaxMessageSize            int                    // max.message.bytes: the largest batch
 	MaxDecompressedRecordSize int                    // max.decompressed.message.bytes: the largest record of a compressed batch; 0 is no limit
-	Compression               protocol.Codec         // compression.type, unless CompressionOfProducer
-	ProducerCodec             bool                   // compression.type is producer: keep what came
+	Compression               protocol.Codec         // compression.type, unless ProducerCodec is set
+	ProducerCodec             bool                   // compression.type=producer: keep the producer's codec
 	CompressionLevel          int                    // compression.<codec>.level of Compression
 	TimestampType             protocol.TimestampType // message.timestamp.type
 	TimestampBeforeMax        time.Duration          // message.timestamp.before.max.ms

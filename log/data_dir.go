@@ -12,13 +12,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The files of a data directory that are Apache Kafka's, besides the checkpoints.
+// Files in a data directory that Apache Kafka also uses. The checkpoint files are in checkpoint.go.
 const (
 	lockName          = ".lock"
 	cleanShutdownName = ".kafka_cleanshutdown"
 )
 
-// The endings of the directories of logs that are not in service.
+// Name suffixes of log directories that are not in service.
 const (
 	deleteSuffix = "-delete"
 	futureSuffix = "-future"
@@ -34,7 +34,7 @@ type dataDir struct {
 	id      protocol.UUID
 	meta    MetaProperties // as it is on disk; without DirectoryID if the file is missing
 
-	// home is the location of all logs here that are under their own name.
+	// home is the location shared by all logs in this directory whose directory name has no suffix.
 	home *location
 
 	recoveryPoints *CheckpointFile
@@ -50,14 +50,14 @@ type dataDir struct {
 
 	failure               atomic.Pointer[StorageError] // why it is offline, or nil
 	recoveryPointsChanged atomic.Bool
-	claimed               atomic.Bool // the file of recovery points is ours, see gaps.go
-	rolledUnlisted        atomic.Bool // a log that the file of recovery points lacks has another segment, see gaps.go
+	claimed               atomic.Bool // this program last wrote the recovery point checkpoint, see gaps.go
+	rolledUnlisted        atomic.Bool // a log missing from that checkpoint has rolled, see gaps.go
 	watermarksChanged     atomic.Bool
 	logStartsChanged      atomic.Bool
-	renamed               atomic.Bool // a log's directory was, and a power cut may bring its old name back
+	renamed               atomic.Bool // a log directory was renamed, and the rename is not synced yet
 	logCount              atomic.Int64
 
-	checkpointMu sync.Mutex // held while a checkpoint is written, so that older ones never follow newer
+	checkpointMu sync.Mutex // held while a checkpoint is written, so an older one never overwrites a newer one
 
 	// Partitions deleted from this directory that may still have entries in its checkpoints.
 	deletedMu  sync.Mutex
@@ -89,10 +89,10 @@ func (d *dataDir) err() error {
 	return nil
 }
 
-// fail returns the error of a failed operation in the directory. If the disk is to blame, it also takes the directory
-// offline: from then on all its logs refuse all work. The first such failure is kept and logged. While the manager is
-// starting, any error takes the directory offline. Later, other errors fail only the operation, and the caller must
-// see to it that the operation is repeated.
+// fail returns the error for a failed operation in the directory. If the disk is at fault, it also takes the directory
+// offline, after which all its logs reject every operation. The first such failure is stored and logged. While the manager
+// is starting, any error takes the directory offline. After that, errors other than disk errors fail only the operation,
+// and the caller is responsible for retrying it.
 func (d *dataDir) fail(op string, err error) error {
 	failure := &StorageError{Dir: d.path, Op: op, Err: err}
 	if d.manager.running.Load() && !isDiskError(err) {
@@ -149,7 +149,7 @@ func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
 		d.deleted = make(map[protocol.TopicPartition]bool)
 	}
 	d.deleted[tp] = true
-	d.noteWatermark() // by this checkpoint the next start looks for absent partitions
+	d.noteWatermark() // otherwise the next start would find the stale entry and consider the partition absent
 }
 
 // forgetDeleted rewrites the checkpoints before a partition is created, if they may have entries for a deleted

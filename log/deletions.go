@@ -7,17 +7,16 @@ import (
 	"time"
 )
 
-// deletion is a file, or a whole directory, of a log that is to be removed when its time
-// has come.
+// deletion is a log file, or a whole log directory, that is scheduled for removal.
 type deletion struct {
 	due  time.Time
-	log  *Log   // whose directory it is in, wherever that is by then
+	log  *Log   // the log that owns the file; its directory may be renamed before the removal
 	name string // of the file; "" for the directory of a deleted log
-	told bool   // that it could not be removed
+	told bool   // a failure to remove it has been logged
 }
 
-// deletions are the files of a data directory that wait for file.delete.delay.ms. They
-// are named so that the next start removes those that are left.
+// deletions holds the files of a data directory that are waiting for file.delete.delay.ms to pass. They have already been
+// renamed, so if the broker stops first, the next start recognizes and removes them.
 type deletions struct {
 	mu      sync.Mutex
 	waiting []deletion
@@ -45,8 +44,8 @@ func (d *deletions) next() (time.Time, bool) {
 // deletionRetry is how long a file that could not be removed is left alone.
 const deletionRetry = time.Minute
 
-// run removes the files that are due, one after the other, because removing a big file takes the file system a while.
-// It tries again later what cannot be removed. It returns only errors of the disk.
+// run removes the files that are due. It removes one at a time, because removing a large file keeps the file system busy
+// for a while. Files that cannot be removed are retried later. Only disk errors are returned.
 func (d *deletions) run(now time.Time) error {
 	d.mu.Lock()
 	var due []deletion

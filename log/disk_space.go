@@ -28,15 +28,14 @@ func (e *DiskFullError) Error() string {
 // Unwrap returns KAFKA_STORAGE_ERROR.
 func (e *DiskFullError) Unwrap() error { return protocol.ErrKafkaStorageError }
 
-// minUsable is how many bytes must be free in a file system for records to be taken: a
-// hundredth of it, within limits. What is left then is for indexes, checkpoints, the metadata
-// store and the offsets that groups commit.
+// minUsable returns how many bytes must be free in a file system for records to be accepted: 1% of its size, but between
+// 16 MiB and 1 GiB. This reserve is for indexes, checkpoints, the metadata store and committed group offsets.
 func minUsable(total int64) int64 { return min(max(total/100, 16<<20), 1<<30) }
 
 // diskSpace records whether a data directory has room for records.
 type diskSpace struct {
 	refusal atomic.Pointer[DiskFullError] // why records are refused, or nil
-	tryAtMs atomic.Int64                  // after a failed write: when the next one may try
+	tryAtMs atomic.Int64                  // after a failed write: when the next attempt is allowed
 }
 
 const fullRetryMs = 1000
@@ -53,7 +52,7 @@ func (d *dataDir) refuse(origin AppendOrigin) error {
 	}
 	now := d.manager.nowMs()
 	if at := d.space.tryAtMs.Load(); now >= at && d.space.tryAtMs.CompareAndSwap(at, now+fullRetryMs) {
-		return nil // this one finds out whether there is room again
+		return nil // let this append through to test whether there is space again
 	}
 	return r
 }
@@ -75,7 +74,7 @@ func (d *dataDir) noteWritten() {
 	}
 }
 
-// checkSpace looks how much room there is.
+// checkSpace measures the free space and updates whether records are refused.
 func (d *dataDir) checkSpace() {
 	if r := d.space.refusal.Load(); r == nil || r.Err == nil {
 		d.updateSpace(r)
@@ -86,7 +85,7 @@ func (d *dataDir) updateSpace(before *DiskFullError) {
 	total, usable := d.usage()
 	needed := minUsable(total)
 	if before != nil && before.Err == nil {
-		needed += needed / 4 // so that it does not come and go
+		needed += needed / 4 // hysteresis, so that the state does not flap
 	}
 	if total <= 0 || usable >= needed {
 		if before != nil && d.space.refusal.CompareAndSwap(before, nil) {
@@ -117,7 +116,7 @@ func (OS) Usage(name string) (total, usable int64, err error) {
 	return platform.DiskSpace(name)
 }
 
-// RunSpaceCheck looks how much room the data directories have, as is done every second.
+// RunSpaceCheck checks the free space of the data directories. The background loop calls it every second.
 func (m *Manager) RunSpaceCheck() {
 	for _, d := range m.live() {
 		d.checkSpace()

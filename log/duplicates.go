@@ -7,11 +7,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// duplicateLogs are two logs of one partition, found at the start. They are left by a kill
-// between the two renames of a move between data directories, and by a data directory that
-// was offline while its replica was moved. One log is kept, as in an election: the one with
-// the later leader epoch, then the longer one. The other is set aside as a stray, or deleted
-// if it is known to hold the same records.
+// duplicateLogs are two logs of the same partition, found at startup. This happens if the broker is killed between the two
+// renames of a move between data directories, or if a data directory was offline while its replica was moved. The log with
+// the later leader epoch is kept or, if the epochs are equal, the longer one. The other is set aside as a stray, or
+// deleted if it is known to hold the same records.
 type duplicateLogs struct{ first, second *Log }
 
 // resolveDuplicates is called at the end of the start, before the logs are used.
@@ -40,7 +39,7 @@ func (d duplicateLogs) resolve() (kept, other *Log, otherSuffix string) {
 	if a.createdNs() > b.createdNs() {
 		a, b = b, a
 	}
-	// b is the newer one: the log was moved there, or belongs to a newer topic of the name.
+	// b is the newer log. Either the replica was moved there, or b belongs to a newer topic with the same name.
 	if a.TopicID() != b.TopicID() && !a.TopicID().IsZero() && !b.TopicID().IsZero() {
 		return b, a, straySuffix
 	}
@@ -53,8 +52,8 @@ func (d duplicateLogs) resolve() (kept, other *Log, otherSuffix string) {
 	return b, a, deleteSuffix
 }
 
-// sameRecords reports whether two logs end with the same batch, of the same leader epoch. Then all before it is the
-// same too.
+// sameRecords reports whether two logs end with the same batch, written in the same leader epoch. If they do, all earlier
+// batches are the same too.
 func sameRecords(a, b *Log) bool {
 	if a.Size() == 0 && b.Size() == 0 {
 		return true
@@ -81,7 +80,7 @@ func (l *Log) createdNs() int64 {
 	return info.ModTime().UnixNano()
 }
 
-// listOf is the list that the log is on: that of the current logs or of the future ones.
+// listOf returns the map that the log belongs in: the current logs or the future logs.
 func (m *Manager) listOf(l *Log) map[protocol.TopicPartition]*Log {
 	if l.IsFuture() {
 		return m.futures

@@ -54,12 +54,12 @@ type batchWalk struct {
 	file File
 	path string
 	size int64 // of the file
-	pos  int64 // of the batch that is looked at
+	pos  int64 // file position of the current batch
 	next int64 // offset of the next record wanted
 	end  int64 // offset at which the segment ends
 
 	window []byte
-	at     int64 // place of the window in the file
+	at     int64 // file position of the window
 }
 
 const batchWalkWindow = 1 << 20
@@ -106,7 +106,7 @@ func (w *batchWalk) run(fn func(batch []byte) error, damaged func(from, to int64
 	return nil
 }
 
-// resume finds the next position at which a batch may begin. Behind damaged bytes that can be any position.
+// resume finds the next position at which a batch may begin. After damaged bytes, every position must be tried.
 func (w *batchWalk) resume(pos int64) (int64, error) {
 	const least = protocol.BatchMagicPos + 1
 	for ; pos+least <= w.size; pos++ {
@@ -124,7 +124,7 @@ func (w *batchWalk) resume(pos int64) (int64, error) {
 	return w.size, nil
 }
 
-// batch returns the batch at pos, whose checksum is right, and its last offset.
+// batch returns the batch at pos and its last offset, after verifying the checksum.
 func (w *batchWalk) batch(pos int64) (batch []byte, last int64, err error) {
 	unsound := func(err error) error { return &CorruptBatchError{Path: w.path, Pos: pos, Err: err} }
 	header, err := w.bytes(pos, min(headerPeekSize, w.size-pos))

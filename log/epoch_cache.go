@@ -18,13 +18,12 @@ type EpochEntry struct {
 	StartOffset int64
 }
 
-// LeaderEpochCache knows at which offset each leader epoch of a partition began: both
-// epochs and offsets ascend strictly. From it a follower finds where its log and its
-// leader's part (KIP-101).
+// LeaderEpochCache records the offset at which each leader epoch of a partition began. Both epochs and offsets are
+// strictly increasing. A follower uses it to find where its log diverges from the leader's (KIP-101).
 //
-// Reading takes no lock. The methods that change the cache are called with the log's lock held.
-// [LeaderEpochCache.Flush] writes the file and must be called without that lock. The file need only be as new as the
-// recovery point, because recovery finds the epochs of later batches in the batches.
+// Reading takes no lock. The methods that change the cache are called with the log's lock held. [LeaderEpochCache.Flush]
+// writes the file and must be called without that lock. The file only needs to be current up to the recovery point,
+// because recovery reads later epochs from the batch headers.
 type LeaderEpochCache struct {
 	entries atomic.Pointer[[]EpochEntry] // never changed in place; nil if there are none
 	flushMu sync.Mutex                   // held while the file is written
@@ -48,7 +47,7 @@ func OpenLeaderEpochCache(fsys FS, dir string) (*LeaderEpochCache, error) {
 	for _, e := range read {
 		c.assign(e)
 	}
-	c.flushed, c.pending = c.entries.Load(), len(b) > 0 // an earlier process may have been killed
+	c.flushed, c.pending = c.entries.Load(), len(b) > 0 // a killed process may have left the file unsynced
 	return c, nil
 }
 
@@ -106,7 +105,8 @@ func (c *LeaderEpochCache) write(fsys FS, dir string, sync bool) error {
 	return nil
 }
 
-// isFileEmpty reports whether the file had nothing in it, not even a header, when it was opened and since.
+// isFileEmpty reports whether the file was completely empty, without even a header, when it was opened, and has not been
+// written since.
 func (c *LeaderEpochCache) isFileEmpty() bool { return c.flushed == nil && !c.pending }
 
 // retire prevents all further writes of the file, and waits for a write that is under way.
@@ -277,8 +277,8 @@ func (c *LeaderEpochCache) TruncateFromEnd(endOffset int64) bool {
 	return true
 }
 
-// TruncateFromStart removes the epochs that ended before startOffset, and makes the one
-// it lies in begin there.
+// TruncateFromStart removes the epochs that ended before startOffset. The epoch that contains startOffset is changed to
+// begin there.
 func (c *LeaderEpochCache) TruncateFromStart(startOffset int64) bool {
 	entries := c.Entries()
 	below := 0

@@ -50,8 +50,8 @@ func (e *OutOfOrderOffsetsError) Error() string {
 // Unwrap returns OFFSET_OUT_OF_RANGE.
 func (e *OutOfOrderOffsetsError) Unwrap() error { return protocol.ErrOffsetOutOfRange }
 
-// StorageError says that a data directory, or one log in it, could not be read or
-// written, and is offline since. It unwraps to KAFKA_STORAGE_ERROR and to the cause.
+// StorageError says that a data directory, or one log in it, could not be read or written and has been offline since then.
+// It unwraps to KAFKA_STORAGE_ERROR and to the cause.
 type StorageError struct {
 	Dir string // the data directory
 	Op  string // what was being done, e.g. "append to my-topic-0"
@@ -122,8 +122,8 @@ func (e *unfinishedError) Error() string { return "given up half done: " + e.err
 // Unwrap returns the last try's error.
 func (e *unfinishedError) Unwrap() error { return e.err }
 
-// insist repeats an operation that must not stay half done until it succeeds, or fails for another reason than a lack
-// of descriptors, memory or disk space. After about two seconds it gives up with an unfinishedError.
+// insist retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or
+// disk space. After about two seconds it gives up and returns an unfinishedError.
 func insist(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()

@@ -2,7 +2,7 @@ package log
 
 import "syscall"
 
-// Errors of this system beside those that all have.
+// Linux-specific error codes, in addition to the portable ones in errors.go.
 var (
 	diskErrors      = []error{syscall.EUCLEAN}
 	temporaryErrors []error

@@ -2,5 +2,5 @@
 
 package log
 
-// Errors of this system beside those that all have: none.
+// These systems have no error codes in addition to the portable ones in errors.go.
 var diskErrors, temporaryErrors, fullErrors []error

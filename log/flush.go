@@ -25,7 +25,7 @@ func (l *Log) flushTo(offset int64) error {
 	}
 	truncations := l.truncations.Load()
 	from := l.recoveryPoint.Load()
-	offset = min(offset, l.logEndOffset.Load()) // it may have been cut since it was asked for
+	offset = min(offset, l.logEndOffset.Load()) // the log may have been truncated since the request
 	if offset <= from {
 		return nil
 	}
@@ -68,7 +68,8 @@ func (l *Log) flushTo(offset int64) error {
 	return nil
 }
 
-// syncNames makes durable that the log's files exist, and, once, its directory.
+// syncNames syncs the log's directory, which makes its file names durable. The first call also makes partition.metadata
+// and the directory's own entry durable.
 func (l *Log) syncNames() (err error) {
 	l.namesChanged.Store(false)
 	defer func() {
@@ -177,7 +178,7 @@ func (l *Log) WaitDurable(offset int64, done func(error)) {
 	}
 	if offset > l.logEndOffset.Load() {
 		l.mu.Unlock()
-		done(ErrTruncated) // before we were called
+		done(ErrTruncated) // the log was truncated before this call
 		return
 	}
 	if l.waiters == nil {
@@ -212,7 +213,7 @@ func (l *Log) takeDurableWaiters(failed bool) (taken []durableWaiter, again bool
 	return taken, len(l.waiters.waiting) > 0
 }
 
-// takeWaitersLocked removes and returns the waiters that which selects.
+// takeWaitersLocked removes and returns the waiters for which the predicate returns true.
 func (l *Log) takeWaitersLocked(which func(durableWaiter) bool) (taken []durableWaiter) {
 	if l.waiters == nil {
 		return nil
@@ -238,7 +239,7 @@ func (l *Log) succeedBy(next *Log) {
 	l.successor = next
 }
 
-// stayOn undoes succeedBy: the log keeps its place.
+// stayOn undoes succeedBy, so that the log remains the current one.
 func (l *Log) stayOn() {
 	l.mu.Lock()
 	l.successor = nil
@@ -249,8 +250,8 @@ func (l *Log) stayOn() {
 	}
 }
 
-// syncBatches makes the batches appended so far durable in the log's own files, but not their indexes. An acknowledgement needs no more than
-// that. The recovery point stays, so that a recovery checks the indexes.
+// syncBatches makes the batches appended so far durable in the log's own files, but does not sync their indexes. That is
+// enough for an acknowledgement. The recovery point does not advance, so recovery will still check the indexes.
 func (l *Log) syncBatches() error {
 	if err := l.Err(); err != nil {
 		return err

@@ -5,22 +5,22 @@ import (
 	"sync"
 )
 
-// flusher makes the logs of one data directory durable in the background: segments that have been rolled, and batches
-// whose acknowledgement waits for a sync. One goroutine collects the requests. It has the journal make durable what it
-// can. All other logs are synced in parallel, because the file system commits such syncs together.
+// flusher syncs the logs of one data directory in the background: rolled segments, and batches whose acknowledgement waits
+// for a sync. One goroutine collects the requests and writes as many of the batches as possible to the directory's
+// journal. The remaining logs are synced in parallel, because the file system commits concurrent syncs together.
 type flusher struct {
 	dir *dataDir
 
 	mu     sync.Mutex
-	flush  map[*Log]int64 // up to which offset
-	syncs  []*Log         // with waiters
+	flush  map[*Log]int64 // logs to flush, and up to which offset
+	syncs  []*Log         // logs to sync that have waiters
 	soon   map[*Log]bool  // to be synced without waiters
 	later  []*Log         // logs whose flush failed for a temporary reason and is repeated later
 	wake   chan struct{}
 	closed bool
 
 	syncing sync.WaitGroup // syncs of logs under way
-	slots   chan struct{}  // one is taken by each of them
+	slots   chan struct{}  // semaphore that limits those syncs
 }
 
 // The number of syncs under way at a time, per directory.
@@ -72,7 +72,7 @@ func (f *flusher) signal() {
 	}
 }
 
-// run works until ctx is done. It still does what was requested by then.
+// run handles requests until ctx is done. Before it returns, it completes the requests made up to that point.
 func (f *flusher) run(ctx context.Context) {
 	for {
 		select {
@@ -89,8 +89,8 @@ func (f *flusher) run(ctx context.Context) {
 	}
 }
 
-// step handles all requests. Batches with waiters come first, because rolled segments can wait. But one rolled segment
-// is flushed after each round, because there may always be waiters.
+// step handles all pending requests. Batches with waiters come first, because rolled segments are not urgent. However,
+// each round also flushes one log with rolled segments, so that a steady stream of waiters cannot starve them.
 func (f *flusher) step() {
 	for {
 		f.mu.Lock()
@@ -135,8 +135,8 @@ func (f *flusher) syncAll(logs []*Log) {
 			f.finish(l, l.syncBatches())
 			continue
 		}
-		// The next round of the journal does not wait for these. A log is synced once at a time: it comes again only when
-		// its waiters have been answered.
+		// The next journal write does not wait for these syncs. A log never has two of them running, because it is queued
+		// again only after its waiters have been answered.
 		f.syncing.Go(func() {
 			f.slots <- struct{}{}
 			err := l.syncBatches()

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// FS is the file system under the logs. [OS] is the real one; tests put one in between
-// that fails or loses power.
+// FS is the file system that logs are stored in. [OS] is the real one. Tests substitute one that injects errors or
+// simulates a power cut.
 type FS interface {
 	// OpenFile opens name as os.OpenFile does.
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
@@ -125,9 +125,8 @@ func readFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 	return b[:n], nil
 }
 
-// writeFileAtomically replaces name by a file of content: written beside it under the
-// suffix ".tmp", synced, renamed over it, and the directory synced, the way Apache Kafka
-// writes its checkpoint files.
+// writeFileAtomically replaces the file name with content, the way Apache Kafka writes its checkpoint files. It writes and
+// syncs a file with the suffix ".tmp", renames that over the target, and syncs the directory.
 func writeFileAtomically(fsys FS, name string, content []byte) error {
 	tmp := name + ".tmp"
 	f, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
@@ -136,7 +135,7 @@ func writeFileAtomically(fsys FS, name string, content []byte) error {
 	}
 	if _, err = f.WriteAt(content, 0); err == nil {
 		if err = syncFile(f); isFull(err) {
-			err = errors.Unwrap(err) // nothing is lost with a new file, it is written again later
+			err = errors.Unwrap(err) // not a disk failure: the old file is intact, and the write is retried later
 		}
 	}
 	if closeErr := f.Close(); err == nil {

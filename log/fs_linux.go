@@ -14,7 +14,7 @@ import (
 func (f osFile) WritebackError() error {
 	const (
 		waitBefore = 1       // SYNC_FILE_RANGE_WAIT_BEFORE: waits for the pages of the range, then reports errors of the file
-		beyond     = 1 << 40 // where there are no pages
+		beyond     = 1 << 40 // a file position past any data, so there is nothing to wait for
 	)
 	err := unix.SyncFileRange(int(f.Fd()), beyond, 1, waitBefore)
 	if err == unix.ENOSYS || err == unix.EINVAL || err == unix.ESPIPE || err == unix.EINTR {

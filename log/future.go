@@ -113,8 +113,8 @@ func (l *Log) TruncateDiverging(current *Log) error {
 	}
 }
 
-// forgetReplicated drops the transactions that end below the high watermark of the current log. A future log has no
-// high watermark of its own, and would remember all of them.
+// forgetReplicated drops the transactions that end below the high watermark of the current log. A future log has no high
+// watermark of its own, so without this call it would remember every completed transaction.
 func (l *Log) forgetReplicated(highWatermark int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,25 +123,26 @@ func (l *Log) forgetReplicated(highWatermark int64) {
 	}
 }
 
-// IsLessDurableThan reports whether a future log has unsynced records that may have been acknowledged as durable in the
-// current one. That includes all records that the start has found: how far an earlier process had synced is not known.
+// IsLessDurableThan reports whether a future log has unsynced records that the current log may have acknowledged as
+// durable. All records found at startup count as such, because it is unknown how far the previous process had synced.
 func (l *Log) IsLessDurableThan(current *Log) bool {
 	return l.DurableOffset() < min(max(current.DurableOffset(), current.loadedEnd), l.LogEndOffset())
 }
 
-// Truncations returns a number that changes with each truncation. It waits for a truncation that is under way. If it
-// is the same before [Log.TruncateDiverging] and after a read of this log, what was read continues the future log.
+// Truncations returns a counter that changes with each truncation. It waits for a truncation in progress. If the counter
+// is the same before [Log.TruncateDiverging] and after a read of this log, the batches that were read can safely be
+// appended to the future log.
 func (l *Log) Truncations() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.truncations.Load()
 }
 
-// SwapFuture makes the future log the current one and deletes the old one. The caller has let the future log catch up,
-// and prevents appends until SwapFuture returns. SwapFuture calls taken with the new log when that is the current one
-// and before the old one is closed: readers must always find one of them open. If it returns a log together with an
-// error, the swap has been made, but the old log could not be removed. The caller must then call
-// [Manager.CheckpointSwapped], after it has allowed appends again.
+// SwapFuture makes the future log the current one and deletes the old one. The caller must have let the future log catch
+// up, and must prevent appends until SwapFuture returns. The callback taken receives the new log after it has become
+// current and before the old one is closed, so that readers always find one of the two open. If SwapFuture returns both a
+// log and an error, the swap succeeded but the old log could not be removed. After a swap the caller must allow appends
+// again and then call [Manager.CheckpointSwapped].
 func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log, error) {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -161,7 +162,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 			current.stayOn()
 		}
 	}()
-	// Nothing is appended to the current log or cut off it any more.
+	// From here on, the current log is neither appended to nor truncated.
 	if current.LogEndOffset() != future.LogEndOffset() {
 		return nil, fmt.Errorf("swap the logs of %v: the future one ends at %d, the current one at %d", tp, future.LogEndOffset(), current.LogEndOffset())
 	}
@@ -218,7 +219,7 @@ func (m *Manager) CheckpointSwapped(l *Log) {
 	}
 }
 
-// takeOwnName renames a future log's directory to be the partition's.
+// takeOwnName renames a future log's directory to the plain topic-partition name.
 func (l *Log) takeOwnName() error {
 	l.flushMu.Lock() // a flush opens files by their names
 	defer l.flushMu.Unlock()
@@ -232,7 +233,7 @@ func (l *Log) takeOwnName() error {
 		return l.fail("rename the directory", err)
 	}
 	if err := l.fs().SyncDir(loc.dir.path); err != nil {
-		// The log stays a future log, and must not occupy the name that the next one needs.
+		// Undo the rename. The log remains a future log, and must not occupy the name that a later swap needs.
 		return l.fail("rename the directory", errors.Join(err, l.fs().Rename(own, l.Dir())))
 	}
 	l.location.Store(loc.dir.home)

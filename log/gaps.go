@@ -8,10 +8,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The base offset of a segment is the offset at which the last batch before it ends, even if its own first batch has a
-// higher offset, as it can have on a follower of a compacted log, or after a truncation into a batch. So a start can detect lost batches by the gap that
-// they leave: a power cut can remove the end of a segment that was not synced, exactly behind a batch, or all of the
-// segment, and keep the next segment.
+// A segment's base offset is the offset that follows the last batch of the previous segment. This holds even if the
+// segment's own first batch has a higher offset, which can happen on a follower of a compacted log or after a truncation
+// into the middle of a batch. Recovery can therefore detect lost batches by the gap that they leave between segments. Such
+// a loss is possible because a power cut can remove all of an unsynced segment, or its tail exactly at a batch boundary,
+// and yet keep the next segment.
 //
 // Some gaps are not losses. Compaction leaves gaps, but only below the recovery point: everything up to there is
 // synced before compaction begins, see [Log.SyncForCompaction]. A few other gaps can lie above the recovery point, but
@@ -24,7 +25,7 @@ import (
 // when it writes the file. The checksum covers all other entries: if one of them were damaged, gaps that are not
 // losses would seem to lie above the recovery point.
 
-// No topic can have such names.
+// Names of this program's own checkpoint entries. They contain a colon, so they cannot clash with a topic name.
 const (
 	ownEntries = "barnabas:"
 	gapsPrefix = ownEntries + "gaps-below:" // the topic follows
@@ -41,15 +42,15 @@ func checksumOf(entries []PartitionOffset) int64 {
 	return int64(crc32.Checksum(AppendOffsetCheckpoint(nil, entries), progressTable))
 }
 
-// writtenByOthers reports whether another program has written a file of recovery points. It may have changed the logs,
-// so the notes of progress and the journal are out of date. Each says something about the logs only if this program was the
-// last one to write their recovery points, see [dataDir.claim].
+// writtenByOthers reports whether another program wrote the recovery point checkpoint. That program may have changed the
+// logs too, which makes the progress notes and the journal stale. Both are valid only if this program was the last to
+// write the recovery points. See [dataDir.claim].
 func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	_, ours := recoveryPoints[checksumEntry]
 	return !ours && len(recoveryPoints) > 0
 }
 
-// claim writes the recovery points, unless this program has written the file of them last.
+// claim writes the recovery point checkpoint, unless this program was already the last to write it.
 func (d *dataDir) claim() error {
 	if d.claimed.Load() {
 		return nil
@@ -57,8 +58,8 @@ func (d *dataDir) claim() error {
 	return d.manager.checkpointRecoveryPoints(d)
 }
 
-// takeGaps removes our entries from what was read of a file of recovery points, and returns them. They are nil if
-// nothing is known of gaps.
+// takeGaps removes this program's own entries from a parsed recovery point checkpoint and returns the gapsBelow offsets
+// among them. It returns nil if the checksum is missing or wrong, which means that nothing is known about gaps.
 func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[protocol.TopicPartition]int64) {
 	checksum, known := recoveryPoints[checksumEntry]
 	delete(recoveryPoints, checksumEntry)
@@ -103,8 +104,8 @@ func (m *Manager) gapEntries(d *dataDir) (entries []PartitionOffset) {
 	return entries
 }
 
-// SyncForCompaction makes everything below offset durable, and has the recovery point on the disk say so.
-// Compaction may leave gaps there then.
+// SyncForCompaction makes everything below offset durable and writes the new recovery point to the checkpoint. After that,
+// compaction may leave gaps below offset without recovery mistaking them for lost data.
 func (l *Log) SyncForCompaction(offset int64) error {
 	if err := l.flushTo(offset); err != nil {
 		return l.fail("flush", err)

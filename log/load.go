@@ -19,26 +19,27 @@ type logLoad struct {
 	dir           string
 	clean         bool // the broker was shut down cleanly
 	recoveryPoint int64
-	logStart      int64 // by the checkpoint, -1 if it is not there
-	highWatermark int64 // the same
+	logStart      int64 // from the checkpoint, -1 if it is not there
+	highWatermark int64 // also from its checkpoint
 	note          *progressNote
 	journal       map[journalKey][]journalRecord // of all logs in the data directory
 	failed        bool                           // the page cache may differ from the disk
-	lostMemory    bool                           // the machine has lost power since, as far as we know: files may lack what was not synced
-	gapsBelow     int64                          // the next gap above this and the recovery point is a loss, see gaps.go; -1 if unknown
-	compacted     bool                           // compaction has come here
+	lostMemory    bool                           // the page cache may have been lost (reboot), and unsynced data with it
+	gapsBelow     int64                          // a gap above both this and the recovery point is a loss, see gaps.go; -1 if unknown
+	compacted     bool                           // there is evidence that the log has been compacted
 
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
-	noEpochs  bool // they must be taken from the batches
+	noEpochs  bool // the epoch file is unusable: rebuild it from the batches
 	recovered bool // segments were checked or changed
 
 	overlapped bool // the segment checked last reached into the next one
 
-	// From here on the transaction indexes may lack entries, and are completed from the batches; noTxnsDoubted if they do not.
+	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
+	// batches. It is noTxnsDoubted if the indexes are complete.
 	txnsFrom int64
 }
 
@@ -349,9 +350,9 @@ func (r *logLoad) recoverSegments() (int64, error) {
 	return end, nil
 }
 
-// isLost reports whether a segment that ends at an offset has lost the batches up to where the next one begins. After
-// a power cut a file that was not synced can lack its end, or be empty, although the next one is there, because file
-// systems write names and contents at different times.
+// isLost reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
+// offset next. After a power cut, an unsynced file can be short or empty even though the following file exists, because
+// file systems write names and contents at different times.
 func (r *logLoad) isLost(s *segment, end, next int64) bool {
 	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || !r.lostMemory && !r.failed {
 		return false
@@ -395,8 +396,8 @@ func (r *logLoad) mustRecover(i int) bool {
 	return !r.trusts(s, r.segments[i+1].baseOffset)
 }
 
-// trusts reports whether the progress note shows that a segment was complete when the next one was begun, and the
-// segment is still complete.
+// trusts reports whether the progress note shows that a segment was complete when the log rolled past it, and the segment
+// is still complete.
 func (r *logLoad) trusts(s *segment, next int64) bool {
 	if r.note == nil || s.baseOffset >= r.note.base {
 		return false
@@ -451,8 +452,8 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 	return next, cut, nil
 }
 
-// drop renames the files of segments. They are deleted later, and cannot come back behind what is appended from now
-// on.
+// drop renames the files of segments for later deletion. It syncs the directory, so that a power cut cannot bring them
+// back after new batches have been appended.
 func (r *logLoad) drop(segments segmentList) error {
 	l := r.log
 	for _, s := range segments {
@@ -531,7 +532,8 @@ func (r *logLoad) finish(end int64) error {
 	return r.loadProducers(end)
 }
 
-// firstSegment begins the log anew at base. The name of its file tells the next start where the log begins, also after a power cut.
+// firstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the
+// log begins, even after a power cut.
 func (r *logLoad) firstSegment(base int64) (*segment, error) {
 	l := r.log
 	if base == 0 {
@@ -546,12 +548,13 @@ func (r *logLoad) firstSegment(base int64) (*segment, error) {
 	return s, l.fs().SyncDir(r.dir)
 }
 
-// parseLogDirName splits the name of a log's directory: topic-partition, or that with a
-// dot, a unique id and one of the suffixes.
+// parseLogDirName parses the name of a log's directory. The name is topic-partition, optionally followed by a dot, a
+// unique id, and -delete, -future or -stray.
 func parseLogDirName(name string) (tp protocol.TopicPartition, suffix string, ok bool) {
 	for _, s := range []string{deleteSuffix, futureSuffix, straySuffix} {
 		if strings.HasSuffix(name, s) {
-			// Without the dot it is an ordinary topic's: my-delete... has a partition.
+			// A name with such a suffix must contain a dot. An ordinary log's name never gets here, because it ends in a
+			// partition number.
 			dot := strings.LastIndexByte(name, '.')
 			if dot < 0 {
 				return tp, "", false

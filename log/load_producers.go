@@ -30,10 +30,10 @@ func (r *logLoad) checkTxnIndexes() error {
 	return nil
 }
 
-// doubtTxns removes entries of a recovered segment's transaction index that may be wrong: those at or above the
-// segment's end and, if the page cache was lost, those above the recovery point. The file can then lack entries
-// although later ones, or producer snapshots, are on the disk. txnsFrom notes from where on entries must be added
-// again.
+// doubtTxns removes the entries that may be wrong from a recovered segment's transaction index: those at or above the
+// segment's end and, if the page cache was lost, those above the recovery point. In the latter case the file can lack
+// entries even though later entries, or producer snapshots, reached the disk. txnsFrom is lowered to the offset from which
+// entries must be rebuilt.
 func (r *logLoad) doubtTxns(s *segment, end int64, markers bool) error {
 	from := end
 	switch {
@@ -56,12 +56,12 @@ func (r *logLoad) doubtTxns(s *segment, end int64, markers bool) error {
 func (r *logLoad) loadProducers(end int64) error {
 	l := r.log
 	if len(r.snapshots) == 0 && (end == 0 || r.clean && !r.recovered) {
-		return nil // a log shut down cleanly without a snapshot had no producers, as Apache Kafka sees it
+		return nil // as in Apache Kafka: no snapshot after a clean shutdown means no producers
 	}
 	p := NewProducerStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	p.SetSnapshots(r.snapshots)
-	// A snapshot of batches that are lost must not come back with a power cut: by its name it would fit those that are
-	// appended now.
+	// Durably remove the snapshots above the log end offset, which describe lost batches. If a power cut brought one back,
+	// it would appear to describe the new batches at the same offsets.
 	if newest, _ := p.LatestSnapshot(); newest > end {
 		if err := errors.Join(p.RemoveSnapshotsAfter(end), l.fs().SyncDir(r.dir)); err != nil {
 			return err
@@ -105,10 +105,10 @@ func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 	return err
 }
 
-// snapshotsBelow returns an offset. The start must begin with a producer snapshot below it. After a kill, producers
-// send again the batches that were not answered, up to five each. Some of these may be older than the newest snapshot,
-// which has only one batch of each producer. So the newest snapshot is skipped if only few batches lie between it and
-// the one before. That is the case if at least one of the two was not taken when a segment was rolled.
+// snapshotsBelow returns an exclusive upper bound for the offset of the producer snapshot that recovery starts from. After
+// a kill, each producer resends up to five unacknowledged batches. Some of them may be older than the newest snapshot,
+// which records only one batch per producer. So the newest snapshot is skipped if replaying from the previous one is
+// cheap, which is the case unless both were taken at a segment roll.
 func (r *logLoad) snapshotsBelow(end int64) int64 {
 	if r.clean {
 		return math.MaxInt64

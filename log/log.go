@@ -24,7 +24,7 @@ const (
 	UpToLogEnd
 )
 
-// The timestamps that mean something else in [Log.OffsetForTimestamp].
+// Special timestamp values for [Log.OffsetForTimestamp].
 const (
 	TimestampLatest                int64 = -1
 	TimestampEarliest              int64 = -2
@@ -61,8 +61,8 @@ type AppendInfo struct {
 	MustSync       bool // acknowledge only after WaitDurable(LastOffset+1), because of flush.messages
 }
 
-// AbortedTransaction tells a consumer that reads committed records to skip those of a
-// producer from an offset on, up to that producer's next abort marker.
+// AbortedTransaction tells a read_committed consumer to skip a producer's records from FirstOffset up to that producer's
+// next abort marker.
 type AbortedTransaction struct {
 	ProducerID  int64
 	FirstOffset int64
@@ -93,8 +93,8 @@ type TimestampOffset struct {
 //
 // and the base offset of the first segment is not above the log start offset.
 //
-// Lock order: mu, then that of the directory's journal, then openMu, then the locks of the manager's segment cache, flushers and checkpoints. The mu of two
-// logs is never held at once, except with TryLock.
+// Lock order: mu, then the lock of the directory's journal, then openMu, then the locks of the manager's segment cache,
+// flushers and checkpoints. A goroutine never holds the mu of two logs, unless it got the second with TryLock.
 type Log struct {
 	// Constant after open.
 	partition protocol.TopicPartition
@@ -109,16 +109,16 @@ type Log struct {
 
 	// Odd while the log end offset and the active segment's size change together.
 	endVersion        atomic.Uint32
-	truncations       atomic.Uint32 // counts the times that something readable was cut off
-	truncating        atomic.Bool   // a truncation is under way: the log must not be noted as progress
+	truncations       atomic.Uint32 // incremented whenever readable data is truncated
+	truncating        atomic.Bool   // a truncation is in progress: write no progress note
 	producersSeen     atomic.Bool   // a producer id has been appended, or was known at the start
 	namesChanged      atomic.Bool   // files were removed that a power cut must not bring back
 	created           atomic.Bool   // the directory is known to be on the disk
-	listed            atomic.Bool   // the file of recovery points has the log
+	listed            atomic.Bool   // the log is in the recovery point checkpoint
 	closed            atomic.Bool
-	dirty             atomic.Bool // on its directory's list of logs with news for the next progress note
+	dirty             atomic.Bool // queued for the directory's next progress note
 	topicID           [2]atomic.Uint64
-	topicIDUnreadable bool  // at loading; written before the log is shared
+	topicIDUnreadable bool  // set during loading, before the log is shared
 	loadedEnd         int64 // the log end offset at loading; written before the log is shared
 	logStartOffset    atomic.Int64
 	highWatermark     atomic.Int64
@@ -134,26 +134,30 @@ type Log struct {
 
 	mu        sync.Mutex            // serializes append, roll, truncation, retention; held over an fsync by truncation only
 	producers *ProducerStateManager // nil until needed
-	// producers is nil because it included batches that were not written. It is loaded again.
+	// producersLost means that the producer state was discarded because it included batches that were not written. It must
+	// be loaded again.
 	producersLost bool
-	// Of appends of transactional batches that are under way.
+	// verifications has an entry for each transactional append in progress.
 	verifications  []*Verification
 	firstSequences map[int64]firstSequence // by producer id; nil until one is needed
 
 	waiters   *durableWaiters // callers that wait for durableOffset to rise; nil if there are none
 	successor *Log            // the log that replaces this one; once it is set, durableOffset does not change and no waiter is answered here
 
-	// Where the batches above the durable offset begin. durableIn is nil if that is unknown, or if the journal must not be used.
+	// The segment and file position at which the batches above the durable offset begin. durableIn is nil if that is
+	// unknown, or if the journal must not be used.
 	durableIn  *segment
 	durablePos int64
 	cutAt      int64 // the log was last truncated to this offset, maybe into a batch
 
 	snapshotBytes int64 // appended since the newest producer snapshot
-	missing       int64 // offsets between the last batch and the log end offset, since a truncation into a batch; -1 if unknown
+	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
+	// batch leaves such a gap. It is -1 if unknown.
+	missing int64
 
 	failure   atomic.Pointer[StorageError] // why this log alone is offline, or nil
-	rest      func() error                 // finishes what was given up half done, see unfinished.go; guarded by mu
-	finishing atomic.Bool                  // rest is being called: it may open segments though the log is offline
+	rest      func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
+	finishing atomic.Bool                  // the function above is running and may open segments of the offline log
 	owesTxns  bool                         // a transaction index lacks entries, see unfinished.go; guarded by mu
 
 	openMu  sync.Mutex // held while a segment's file is opened
@@ -245,7 +249,7 @@ func (l *Log) Config() *Config { return l.config.Load() }
 // SetConfig puts other settings in force.
 func (l *Log) SetConfig(c *Config) { l.config.Store(c) }
 
-// Err is nil while the log serves, else a [StorageError] or [ErrClosed].
+// Err returns nil while the log is in service, and otherwise a [StorageError] or [ErrClosed].
 func (l *Log) Err() error {
 	if l.closed.Load() {
 		return ErrClosed
@@ -287,7 +291,8 @@ func (l *Log) fail(op string, err error) error {
 	return l.takeOffline(&StorageError{Dir: dir.path, Op: op, Err: err})
 }
 
-// takeOffline takes the log alone out of service, unless it is already. The next start checks what it has on the disk.
+// takeOffline takes this log out of service, but not its data directory. It does nothing if the log has already failed.
+// The next start checks the log's files.
 func (l *Log) takeOffline(failure *StorageError) error {
 	if !l.failure.CompareAndSwap(nil, failure) {
 		return failure
@@ -365,12 +370,12 @@ func (l *Log) RaiseHighWatermark(offset int64, leaderEpoch int32) bool {
 	return true
 }
 
-// updateFirstUnstableLocked finds the oldest open transaction anew, after the high
+// updateFirstUnstableLocked recomputes the first offset of the oldest open transaction. It is called after the high
 // watermark, the log start offset or the producer state has changed.
 func (l *Log) updateFirstUnstableLocked() {
 	if l.producers == nil {
 		if l.producersLost {
-			l.producersLocked() // which comes back here
+			l.producersLocked() // reloads the state and calls this function again
 		}
 		return
 	}
@@ -386,8 +391,7 @@ func (l *Log) updateFirstUnstableLocked() {
 	}
 }
 
-// end returns the log end offset and the size that the active segment of segments had
-// when the log ended there.
+// end returns a consistent view of the segment list, the log end offset and the size of the active segment.
 func (l *Log) end() (segments segmentList, logEndOffset, activeSize int64) {
 	for {
 		version := l.endVersion.Load()
@@ -503,7 +507,8 @@ func (l *Log) reloadProducersLocked(p *ProducerStateManager, end int64) error {
 	return l.reloadProducersBelowLocked(p, end, math.MaxInt64)
 }
 
-// reloadProducersBelowLocked is reloadProducersLocked from a snapshot below the offset below.
+// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than the last
+// argument.
 func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below int64) error {
 	if err := p.truncateAndReloadBelow(l.logStartOffset.Load(), end, below, l.manager.nowMs()); err != nil {
 		return err

@@ -26,8 +26,8 @@ type ManagerOptions struct {
 	Dirs          []string                   // log.dirs; at least one
 	Config        *Config                    // of topics without settings of their own; DefaultConfig()
 	ConfigOf      func(topic string) *Config // of the topics found at the start; nil or a nil answer means Config
-	ClusterID     string                     // checked against meta.properties and written to it; "" takes what is there, or a new one
-	NodeID        int32                      // the same; negative takes what is there, or 0
+	ClusterID     string                     // checked against meta.properties and written to it; "" uses the stored id or a new one
+	NodeID        int32                      // treated like ClusterID; negative uses the stored id or 0
 	ZooKeeper     bool                       // the metadata is in ZooKeeper: new meta.properties have the form that goes with it
 	IdentifyLater bool                       // meta.properties is written by Identify, not by OpenManager
 	ProducerState *ProducerStateConfig       // producer ids expire after a day
@@ -39,7 +39,7 @@ type ManagerOptions struct {
 	CheckpointInterval      time.Duration                         // log.flush.offset.checkpoint.interval.ms; 1 min
 	StartCheckpointInterval time.Duration                         // log.flush.start.offset.checkpoint.interval.ms; 1 min
 	WatermarkInterval       time.Duration                         // replica.high.watermark.checkpoint.interval.ms; 5 s
-	ProgressInterval        time.Duration                         // between two notes of what need not be recovered after a kill; 1 s
+	ProgressInterval        time.Duration                         // how often progress notes are written, see progressFile; 1 s
 	ProducerExpirationCheck time.Duration                         // producer.id.expiration.check.interval.ms; 10 min
 	MaxOpenSegments         int                                   // segments kept open at a time, over all logs; half the descriptors allowed, at most 8192
 	MaxProducers            int                                   // producers remembered over all logs; as many as fit an eighth of the memory limit, at most 4 million
@@ -133,22 +133,22 @@ type Manager struct {
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 
-	producerCount int // when they were last counted; only RunProducerLimit uses it
+	producerCount int // total at the last count; only RunProducerLimit uses it
 
 	validators   sync.Pool // of *protocol.Validator
-	groupBuffers sync.Pool // of *[]byte, for what appends of a group write together
+	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
 	scanners     sync.Pool // of *batchScanner
 	longScanners sync.Pool // of *batchScanner with large windows
 
 	defaultConfig atomic.Pointer[Config]
 
-	creating [32]sync.Mutex // one is held while a log of its share of the partitions is made, moved or deleted
+	creating [32]sync.Mutex // striped by partition; held while a log is created, moved or deleted
 
 	mu      sync.RWMutex
 	logs    map[protocol.TopicPartition]*Log
 	futures map[protocol.TopicPartition]*Log
 	broken  map[protocol.TopicPartition]*brokenLog // could not be loaded
-	absent  map[protocol.TopicPartition]*brokenLog // had records by the high watermark checkpoint, but there is no log
+	absent  map[protocol.TopicPartition]*brokenLog // had records according to the high watermark checkpoint, but have no log
 	strays  []*Log
 
 	duplicates []duplicateLogs // only during the start
@@ -265,8 +265,7 @@ func (m *Manager) makeCleaner() error {
 // Cleaner compacts the logs; nil if compaction is off.
 func (m *Manager) Cleaner() *Cleaner { return m.cleaner }
 
-// pauseCleaning keeps compaction from a partition until the function it returns is
-// called.
+// pauseCleaning pauses compaction of a partition until the returned function is called.
 func (m *Manager) pauseCleaning(tp protocol.TopicPartition) (resume func()) {
 	if m.cleaner == nil {
 		return func() {}
@@ -392,8 +391,8 @@ func (m *Manager) NodeID() int32 { return m.nodeID }
 // WasClean reports whether all data directories were closed cleanly when last used, or are new.
 func (m *Manager) WasClean() bool { return m.wasClean }
 
-// StoppedEpoch returns the epoch of the registration with which the broker last stopped cleanly, -1 if it did not or if the
-// data directories do not say. A copy of a directory that has been used since names an older registration.
+// StoppedEpoch returns the broker epoch recorded at the last clean shutdown. It returns -1 if the shutdown was not clean,
+// or if the data directories record no epoch or disagree. A directory restored from an older copy has an older epoch.
 func (m *Manager) StoppedEpoch() int64 { return m.stoppedEpoch }
 
 // NoteBrokerEpoch sets the epoch that StoppedEpoch returns after a clean stop. Brokers of Apache Kafka read it too.
@@ -434,7 +433,7 @@ func (m *Manager) snapshot() []*Log {
 	return logs
 }
 
-// everyLog is snapshot with the future logs.
+// everyLog returns all current and future logs.
 func (m *Manager) everyLog() []*Log {
 	logs := m.snapshot()
 	m.mu.RLock()
@@ -452,8 +451,8 @@ func (m *Manager) Count() int {
 	return len(m.logs)
 }
 
-// SetDefaultConfig changes the settings of topics without settings of their own: of
-// those that will be created, and of the logs that share the one in force.
+// SetDefaultConfig changes the settings of topics that have no overrides. It applies to logs created later and to existing
+// logs that use the previous default.
 func (m *Manager) SetDefaultConfig(c *Config) {
 	old := m.defaultConfig.Swap(c)
 	for _, l := range m.everyLog() {

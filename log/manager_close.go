@@ -8,8 +8,7 @@ import (
 	"sync"
 )
 
-// The number of logs of a directory from which on a shutdown syncs the whole file system
-// before it closes them.
+// If a directory has at least this many unsynced logs, shutdown syncs the whole file system instead of each log.
 const syncAllFrom = 32
 
 // Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
@@ -98,7 +97,7 @@ func (m *Manager) leaveOutFailed(d *dataDir, lists ...*[]*Log) (whole bool) {
 	return whole
 }
 
-// inParallel does something to all logs, to several at a time.
+// inParallel calls do for each log, with a bounded number of concurrent calls.
 func inParallel(ctx context.Context, logs []*Log, do func(*Log) error) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -199,8 +198,8 @@ func (l *Log) completeFilesLocked(sync bool) error {
 	return l.removeStraySnapshots(l.producers, *l.segments.Load())
 }
 
-// removeStraySnapshots removes the snapshots that are at no segment's base, but the
-// newest if it is at the log's end.
+// removeStraySnapshots removes the snapshots that are not at a segment's base offset. It keeps the newest of them if that
+// one lies in the last segment.
 func (l *Log) removeStraySnapshots(p *ProducerStateManager, segments segmentList) error {
 	bases := make([]int64, len(segments))
 	for i, s := range segments {

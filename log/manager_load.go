@@ -49,7 +49,7 @@ func (m *Manager) load(ctx context.Context) error {
 		}
 		loads = append(loads, r)
 		m.wasClean = m.wasClean && (r.clean || len(r.names) == 0)
-		if r.clean || len(r.names) > 0 { // a new directory says nothing
+		if r.clean || len(r.names) > 0 { // a new, empty directory has no epoch to compare
 			stopped = append(stopped, r.stoppedEpoch)
 		}
 		for _, name := range r.names {
@@ -117,7 +117,7 @@ func (r *dirLoad) prepare() error {
 	others := writtenByOthers(r.recoveryPoints)
 	d.claimed.Store(!others && len(r.recoveryPoints) > 0)
 	if clean {
-		for _, name := range append(journals, progressName) { // Apache Kafka leaves them there
+		for _, name := range append(journals, progressName) { // Apache Kafka does not remove these files
 			if err := removeIfExists(fsys, filepath.Join(d.path, name)); err != nil {
 				return err
 			}
@@ -134,7 +134,7 @@ func (r *dirLoad) prepare() error {
 	}
 	if others {
 		r.journal = nil
-		clear(r.notes) // not nil: the page cache was not lost
+		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
 	}
 	r.gapsBelow = takeGaps(r.recoveryPoints)
 	d.recoveryPointsChanged.Store(r.gapsBelow == nil)
@@ -158,8 +158,8 @@ func (r *dirLoad) prepare() error {
 	return nil
 }
 
-// readCheckpoint reads a checkpoint file. One that cannot be read only costs time, or
-// brings records back that had been deleted.
+// readCheckpoint reads a checkpoint file. An unreadable file is logged and ignored. At worst, that makes recovery slower
+// or makes deleted records visible again.
 func (r *dirLoad) readCheckpoint(c *CheckpointFile) map[protocol.TopicPartition]int64 {
 	offsets, err := c.Read()
 	if err != nil {
@@ -226,8 +226,8 @@ func (r *dirLoad) loadOne(name string) {
 	m.addLoaded(l)
 }
 
-// gapsBelowOf returns the offset below which gaps between the log's segments are not losses, or the argument unknown
-// if there is no such information.
+// gapsBelowOf returns the offset below which gaps between the log's segments are not losses. If the checkpoint does not
+// say, it returns its second argument.
 func (r *dirLoad) gapsBelowOf(tp protocol.TopicPartition, unknown int64) int64 {
 	if _, listed := r.recoveryPoints[tp]; r.gapsBelow == nil || !listed {
 		return unknown
@@ -260,8 +260,8 @@ func (l *Log) abandon() {
 	}
 }
 
-// leaveOut takes out of service what could not be loaded: the log, or, if the system
-// reports an I/O error, the whole directory.
+// leaveOut handles a log that could not be loaded. It takes the log out of service or, after a disk error, the whole data
+// directory.
 func (r *dirLoad) leaveOut(l *Log, err error) {
 	m := r.manager
 	if isDiskError(err) {

@@ -44,10 +44,9 @@ func (m *Manager) creatingLock(tp protocol.TopicPartition) *sync.Mutex {
 	return &m.creating[h%uint32(len(m.creating))]
 }
 
-// Create returns the log of a partition, which is made if it does not exist: in the data
-// directory dirHint (a path or a directory id), or the one with the fewest logs if that
-// is "". cfg may be nil for the default. A log that exists under another topic id is an
-// INCONSISTENT_TOPIC_ID error.
+// Create returns the log of a partition and creates it if it does not exist. A new log goes into the data directory
+// dirHint (a path or a directory id) or, if dirHint is empty, into the one with the fewest logs. A nil cfg selects the
+// default settings. If the log exists with another topic id, the error is INCONSISTENT_TOPIC_ID.
 func (m *Manager) Create(tp protocol.TopicPartition, topicID protocol.UUID, cfg *Config, dirHint string) (*Log, error) {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -88,9 +87,8 @@ func (m *Manager) Create(tp protocol.TopicPartition, topicID protocol.UUID, cfg 
 	return l, nil
 }
 
-// createDir makes the directory of a new log and partition.metadata in it. The segment's
-// files come with the first batch. Nothing waits for the disk: what a power cut takes
-// from here, the broker makes again.
+// createDir creates the directory of a new log and its partition.metadata. The segment files are created with the first
+// batch. Nothing is synced: if a power cut loses these files, the broker creates them again.
 func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
 	dir := l.Dir()
 	if err := m.opts.FS.Mkdir(dir, 0o755); err != nil {
@@ -121,9 +119,9 @@ func (l *Log) creationError(op string, err error) error {
 	return l.location.Load().dir.fail(op+" of "+l.partition.String(), err)
 }
 
-// setAsideLeftover makes room for a new log where there is a directory already. One without
-// segments is taken over: a power cut or an error has left it. One with segments is of a log
-// that was deleted and could not be renamed then.
+// setAsideLeftover handles a directory that already exists where a new log is to be created. A directory without segments
+// was left by a power cut or an error, and is reused. A directory with segments belongs to a deleted log that could not be
+// renamed at the time, and is renamed as a stray.
 func (m *Manager) setAsideLeftover(l *Log) error {
 	files, err := m.opts.FS.ReadDir(l.Dir())
 	if err != nil {
@@ -143,7 +141,8 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 	return nil
 }
 
-// Delete closes a log at once, with the one that is to replace it, and removes its files after file.delete.delay.ms.
+// Delete immediately closes a partition's log and its future log, if any. The files are removed after
+// file.delete.delay.ms.
 func (m *Manager) Delete(tp protocol.TopicPartition) error {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -151,13 +150,13 @@ func (m *Manager) Delete(tp protocol.TopicPartition) error {
 	m.mu.Lock()
 	l := m.logs[tp]
 	if broken := m.broken[tp]; l == nil && broken != nil {
-		l = broken.log // else each start would find it again
+		l = broken.log // delete it too, or every start would find it again
 	}
 	delete(m.logs, tp)
 	delete(m.broken, tp)
 	m.mu.Unlock()
 	if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
-		// Its directory may have failed; that is no reason to keep the log itself.
+		// The future log's data directory may have failed. Delete the current log anyway.
 		m.opts.Logger.Error("Cannot delete a log that was to replace a deleted one", "partition", tp, "err", err)
 	}
 	if l == nil {
@@ -182,7 +181,7 @@ func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
 	return m.deleteFuture(tp)
 }
 
-// deleteFuture is DeleteFuture with the partition's lock of creating held.
+// deleteFuture is DeleteFuture for callers that hold the partition's creatingLock.
 func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
 	if m.Future(tp) != nil {
 		defer m.resumeCleaning(tp)
@@ -190,7 +189,7 @@ func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
 	return m.takeOut(m.futures, tp, deleteSuffix)
 }
 
-// takeOut takes a log off a list and retires it, with the partition's lock of creating held.
+// takeOut removes a log from list and retires it. The caller holds the partition's creatingLock.
 func (m *Manager) takeOut(list map[protocol.TopicPartition]*Log, tp protocol.TopicPartition, suffix string) error {
 	m.mu.Lock()
 	l := list[tp]
@@ -202,15 +201,16 @@ func (m *Manager) takeOut(list map[protocol.TopicPartition]*Log, tp protocol.Top
 	return m.retire(l, suffix)
 }
 
-// MarkStray takes a log out of service that the cluster does not know of, and leaves its
-// files in a directory renamed to end in -stray.
+// MarkStray takes a log that is not in the cluster metadata out of service. Its files are kept, in a directory that is
+// renamed to end in -stray.
 func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 	lock := m.creatingLock(tp)
 	lock.Lock()
 	defer lock.Unlock()
 	defer m.pauseCleaning(tp)()
 	if m.cleaner != nil {
-		// Another log may take the partition's name, of which nothing has been compacted.
+		// Remove the cleaner checkpoint. It would be wrong for a new log of the same partition, which is not compacted
+		// yet.
 		if l := m.Get(tp); l != nil {
 			if err := m.cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
 				m.opts.Logger.Warn("Cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
@@ -220,8 +220,8 @@ func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 	return m.takeOut(m.logs, tp, straySuffix)
 }
 
-// suffixedName is the name of a directory that is no current log's: topic-partition, a
-// dot, a unique id, the suffix, and the topic cut if need be for 255 characters.
+// suffixedName returns the directory name for a log that is not current: topic-partition, a dot, a unique id and the
+// suffix. The topic is shortened if necessary to keep the name within 255 characters.
 func suffixedName(tp protocol.TopicPartition, suffix string) string {
 	id := protocol.NewUUID()
 	end := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
@@ -277,7 +277,7 @@ func (l *Log) noMoreFiles() {
 func (l *Log) retireLocked(suffix string) error {
 	loc := l.location.Load()
 	err := loc.dir.err()
-	l.truncating.Store(true) // no more notes
+	l.truncating.Store(true) // prevents further progress notes
 	for _, s := range *l.segments.Load() {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil) // the log is retired, so its indexes need not be completed
@@ -290,8 +290,8 @@ func (l *Log) retireLocked(suffix string) error {
 	if err := insist(func() error { return loc.dir.progress.forget(l) }); err != nil {
 		return loc.dir.fail("note progress", err)
 	}
-	// Without room for that note the log must go all the same. Another log can be mistaken for it only if the replica
-	// comes back, with the same topic id, before the journal's file is emptied.
+	// Delete the log even if there is no space to record that in the journal. The stale journal records could be applied
+	// to another log only if the replica returns, with the same topic id, before the journal file is emptied.
 	if err := loc.dir.journal.forget(l); err != nil && !isShortage(err) {
 		return loc.dir.fail("write the journal", err)
 	}

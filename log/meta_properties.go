@@ -26,10 +26,10 @@ type MetaProperties struct {
 	ClusterID   string        // "" if missing
 	NodeID      int32         // broker.id or node.id; -1 if missing
 	DirectoryID protocol.UUID // zero if missing
-	MetadataDir string        // of our metadata store, when this broker last ran; "" if missing. Apache Kafka ignores it
+	MetadataDir string        // where the metadata store was on the last run; "" if missing. Apache Kafka ignores it
 }
 
-// metadataDirProperty is the one property that is ours.
+// metadataDirProperty is the only property that this program adds to Apache Kafka's.
 const metadataDirProperty = "barnabas.metadata.dir"
 
 // ErrMetaProperties says that meta.properties cannot be understood.
@@ -94,12 +94,12 @@ func ParseMetaProperties(b []byte) (MetaProperties, error) {
 
 // owner is the broker that all data directories must belong to.
 type owner struct {
-	clusterID   string // "" takes that of the first directory that has one
-	nodeID      int32  // the same; -1
+	clusterID   string // if "", taken from the first directory that has one
+	nodeID      int32  // if -1, taken from the first directory that has one
 	directories map[protocol.UUID]string
 }
 
-// check refuses a directory of another broker, and a copy of one that was seen before.
+// check returns an error if a directory belongs to another broker, or is a copy of a directory checked earlier.
 func (o *owner) check(dir string, p MetaProperties) error {
 	if p.ClusterID == "" && p.NodeID < 0 {
 		return fmt.Errorf("%s does not say whose directory it is in: there is neither cluster.id nor broker.id or node.id in it",
@@ -123,8 +123,8 @@ func (o *owner) check(dir string, p MetaProperties) error {
 	return nil
 }
 
-// CheckDirs returns why a broker with this id, -1 for any, cannot start with these data
-// directories. It reads only their meta.properties and changes nothing.
+// CheckDirs returns an error if the broker nodeID cannot start with these data directories. A nodeID of -1 matches any
+// broker. CheckDirs only reads meta.properties and changes nothing.
 func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
 	owner := owner{"", nodeID, make(map[protocol.UUID]string)}
 	for i, dir := range dirs {
@@ -171,8 +171,8 @@ func AppendMetaProperties(dst []byte, p MetaProperties, now time.Time) []byte {
 	return dst
 }
 
-// appendProperty escapes the value as java.util.Properties does for a writer; the keys
-// here need none.
+// appendProperty appends a key=value line. It escapes the value as java.util.Properties does for a Writer. The keys used
+// here need no escaping.
 func appendProperty(dst []byte, key, value string) []byte {
 	dst = append(append(dst, key...), '=')
 	for i, r := range value {
@@ -221,7 +221,7 @@ func parseJavaProperties(b []byte) (map[string]string, error) {
 	return props, nil
 }
 
-// cutLogicalLine cuts a line, with those that continue it, off text.
+// cutLogicalLine splits text after its first line, joining any continuation lines to that line.
 func cutLogicalLine(text string) (line, rest string) {
 	line, rest, _ = strings.Cut(text, "\n")
 	line = strings.TrimLeft(line, " \t\f")

@@ -4,10 +4,9 @@ import "math/bits"
 
 // offsetMap knows the newest offset of each key in the dirty part of a log.
 //
-// It is split by hash into parts that grow by themselves, so that the memory follows the
-// number of keys, growing needs little more at any moment than what is kept, and the
-// whole never exceeds its limit. Keys are held as 128-bit hashes, 24 bytes with their
-// offset.
+// The map is split by hash into parts that grow independently. That keeps memory use proportional to the number of keys,
+// and growing needs only a little extra memory at a time. The total never exceeds the configured limit. Keys are stored as
+// 128-bit hashes, so an entry takes 24 bytes including its offset.
 type offsetMap struct {
 	hasher       keyHasher
 	maxKeys      int // Apache's slots times load factor
@@ -48,11 +47,11 @@ func newOffsetMap(maxSize int64, loadFactor float64, seed [16]byte) *offsetMap {
 	}
 }
 
-// put notes that the key occurs at offset, which must be above all before. It returns
-// false, and notes nothing, if the map is full.
+// put records that key occurs at offset. Offsets must be passed in increasing order. If the map is full, put records
+// nothing and returns false.
 func (m *offsetMap) put(key []byte, offset int64) bool {
 	if m.keyCount >= m.maxKeys {
-		return false // even if the key is known: as Apache, which does not look
+		return false // even if the key is already in the map, as in Apache Kafka
 	}
 	hash := m.hasher.sum(key)
 	part := &m.parts[hash.hi>>(64-offsetMapPartBits)]
@@ -61,7 +60,7 @@ func (m *offsetMap) put(key []byte, offset int64) bool {
 	}
 	slot := part.find(hash)
 	if slot.offsetPlusOne == 0 {
-		// One slot stays empty, for find to end.
+		// Always leave one slot empty, so that the probe loop in find terminates.
 		if part.keyCount >= len(part.slots)-1 {
 			return false
 		}
@@ -88,7 +87,7 @@ func (m *offsetMap) noteLatest(offset int64) { m.latestOffset = max(m.latestOffs
 
 // find returns the slot of the hash, or the empty one where it belongs.
 func (p *offsetMapPart) find(hash keyHash) *offsetMapSlot {
-	// The low word, spread over any number of slots by its high bits.
+	// Map the low word of the hash to a slot by multiplication, which works for any number of slots.
 	i, _ := bits.Mul64(hash.lo, uint64(len(p.slots)))
 	for {
 		slot := &p.slots[i]

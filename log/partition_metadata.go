@@ -67,15 +67,14 @@ func ParsePartitionMetadata(b []byte) (protocol.UUID, error) {
 	return id, nil
 }
 
-// cutField returns what stands behind the colon and blanks, of which there must be one.
+// cutField returns the value of a "name: value" line. The colon must be followed by at least one blank.
 func cutField(line string) (value string, ok bool) {
 	_, after, found := strings.Cut(line, ":")
 	value = strings.TrimLeft(after, " \t")
 	return value, found && value != after && !strings.Contains(value, ": ")
 }
 
-// AppendPartitionMetadata appends the contents of the file to dst. The last line has no
-// end, as Apache Kafka's has none.
+// AppendPartitionMetadata appends the contents of the file to dst. As in Apache Kafka, there is no final newline.
 func AppendPartitionMetadata(dst []byte, topicID protocol.UUID) []byte {
 	return fmt.Appendf(dst, "version: 0\ntopic_id: %s", topicID)
 }

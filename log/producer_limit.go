@@ -11,14 +11,14 @@ import (
 // together are limited. Beyond the limit, the logs with the most producers forget those that have not written for the
 // longest time.
 //
-// A producer that was forgotten can go on: its next batch is accepted as that of a new producer. But if it sends its last
-// batch again, that is not recognised. This does not happen in practice, because batches are sent again within minutes,
-// and the newest producers are kept.
+// A forgotten producer can continue: its next batch is accepted as if it came from a new producer. However, a retry of its
+// last batch would not be recognized as a duplicate. That does not happen in practice, because retries come within minutes
+// and the most recently active producers are kept.
 
-// producerSize is what a producer takes of memory, with its place in the table.
+// producerSize is the memory that one producer takes, including its map entry.
 const producerSize = 256
 
-// RunProducerLimit applies the limit, as is done every second.
+// RunProducerLimit enforces the limit on the number of producers. The background loop calls it every second.
 func (m *Manager) RunProducerLimit() {
 	limit, added := m.opts.MaxProducers, &m.opts.ProducerState.added
 	if m.producerCount+int(added.Load()) <= limit {
@@ -90,6 +90,6 @@ func (m *ProducerStateManager) forgetOldest(keep int) int {
 			forgotten++
 		}
 	}
-	m.Discard() // and with the last producer goes the table
+	m.Discard() // frees the table if no producer is left
 	return forgotten
 }

@@ -23,7 +23,7 @@ func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below
 	err := l.scanTail(segments, below, recallSize, r.see)
 	var corrupt *CorruptBatchError
 	if errors.As(err, &corrupt) {
-		return nil // reads of the batch return the error
+		return nil // not fatal here: a read of that batch will report the corruption
 	}
 	if err == nil {
 		r.finish()
@@ -108,7 +108,7 @@ type producerRecall struct {
 	seen map[int64]*producer
 }
 
-// newRecall returns nil if there is no producer to recall batches of.
+// newRecall returns a producerRecall for the known producers, or nil if there are none.
 func (m *ProducerStateManager) newRecall() *producerRecall {
 	if m.table == nil || len(m.table.producers) == 0 {
 		return nil
@@ -116,8 +116,8 @@ func (m *ProducerStateManager) newRecall() *producerRecall {
 	return &producerRecall{of: m.table, seen: make(map[int64]*producer)}
 }
 
-// see adds a batch to the batches gathered of its producer. They are in the order of their sequences. A gap in the
-// sequences means that the batches before it are not the last ones, so they are dropped.
+// see adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
+// the sequence, the earlier batches are dropped, because they cannot be among the producer's last ones.
 func (r *producerRecall) see(h *protocol.RecordBatch) {
 	if !h.HasProducerID() || h.IsControl() {
 		return

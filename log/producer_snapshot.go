@@ -138,13 +138,14 @@ func writeWholeFile(fsys FS, path string, data []byte, sync bool) error {
 	return cmp.Or(err, f.Close())
 }
 
-// TakeSnapshot writes a snapshot at the current end offset, if the last one was not taken there, and waits for the disk if
-// sync is set. After an error the next one is taken at the same offset too.
+// TakeSnapshot writes a snapshot at the current end offset, unless the last snapshot is already there. It syncs the file
+// if sync is set. After an error, the next call tries again even if the end offset has not changed.
 func (m *ProducerStateManager) TakeSnapshot(sync bool) error {
 	if m.endOffset <= m.lastSnapshotOffset {
 		return nil
 	}
-	if i, found := slices.BinarySearch(m.snapshots, m.endOffset); !found { // also if it fails: part of the file may be there
+	// List the snapshot before writing it, because a failed write may leave a partial file.
+	if i, found := slices.BinarySearch(m.snapshots, m.endOffset); !found {
 		m.snapshots = slices.Insert(m.snapshots, i, m.endOffset)
 	}
 	if err := writeWholeFile(m.fs, m.snapshotPath(m.endOffset), AppendProducerSnapshot(nil, m.snapshotEntries()), sync); err != nil {
@@ -229,15 +230,15 @@ func (m *ProducerStateManager) RemoveStraySnapshots(segmentBaseOffsets []int64) 
 	})
 }
 
-// TruncateAndReload makes the state that of the log between two offsets: snapshots out of
-// that range are deleted and, unless the state ends at logEndOffset already, the newest
-// one left that can be read is loaded; the caller replays the log from EndOffset.
+// TruncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside
+// that range. Then, unless the state already ends at logEndOffset, it loads the newest remaining snapshot that can be
+// read. The caller must replay the log from EndOffset.
 func (m *ProducerStateManager) TruncateAndReload(logStartOffset, logEndOffset, nowMs int64) error {
 	return m.truncateAndReloadBelow(logStartOffset, logEndOffset, math.MaxInt64, nowMs)
 }
 
-// truncateAndReloadBelow is TruncateAndReload from a snapshot below an offset. Those from
-// there on stay all the same.
+// truncateAndReloadBelow is like TruncateAndReload, but loads only a snapshot whose offset is less than the argument
+// below. Newer snapshots within the log's range are skipped but not deleted.
 func (m *ProducerStateManager) truncateAndReloadBelow(logStartOffset, logEndOffset, below, nowMs int64) error {
 	err := m.removeSnapshots(func(offset int64) bool { return offset > logEndOffset || offset <= logStartOffset })
 	if err != nil {
@@ -336,8 +337,8 @@ func (m *ProducerStateManager) RemoveSnapshot(offset int64) error {
 	return m.removeSnapshots(func(o int64) bool { return o == offset })
 }
 
-// ForgetSnapshot takes the snapshot at offset off the list and returns its path, for a
-// caller that deletes the file together with its segment's, later.
+// ForgetSnapshot removes the snapshot at offset from the list and returns its path. The caller deletes the file later,
+// together with the files of its segment.
 func (m *ProducerStateManager) ForgetSnapshot(offset int64) (path string, ok bool) {
 	i, ok := slices.BinarySearch(m.snapshots, offset)
 	if !ok {

@@ -18,7 +18,7 @@ const producerBatchesKept = 5
 type ProducerStateConfig struct {
 	ExpirationMs atomic.Int64 // producer.id.expiration.ms
 
-	added atomic.Int64 // producers that have come since they were last counted, see producer_limit.go
+	added atomic.Int64 // producers added since the last count, see producer_limit.go
 }
 
 // CompletedTxn is a transaction whose marker has been appended.
@@ -54,8 +54,8 @@ type LastRecord struct {
 	ProducerEpoch  int16
 }
 
-// AbortedTxnAppender takes the aborted transactions that an append completes; the active
-// segment, with its transaction index, is one.
+// AbortedTxnAppender receives the aborted transactions that an append completes. For normal appends it writes them to the
+// transaction index of the active segment.
 type AbortedTxnAppender interface {
 	AppendAbortedTxn(AbortedTxn) error
 }
@@ -86,13 +86,13 @@ type ProducerStateManager struct {
 type producerTable struct {
 	producers map[int64]*producer
 
-	// Both in order of first offset.
+	// Both lists are sorted by first offset.
 	ongoing      []openTxn
 	unreplicated []openTxn // completed by a marker that is not yet below the high watermark
 
-	// What Prepare found and Commit will apply; the arrays serve append after append.
+	// The changes that Prepare has collected and Commit will apply. The slices are reused across appends.
 	pending   []pendingProducer
-	places    map[int64]int // in pending, by producer id, if they are many
+	places    map[int64]int // index into pending by producer id; built only when pending is long
 	started   []openTxn
 	completed []CompletedTxn
 }
@@ -132,7 +132,7 @@ type producer struct {
 	coordinatorEpoch int32 // -1 if no marker was seen
 	epoch            int16 // -1 if nothing was seen
 	batchCount       uint8
-	oldestBatch      uint8 // place in batches; the others follow, around its end
+	oldestBatch      uint8 // index of the oldest entry in batches, which is a ring buffer
 	batches          [producerBatchesKept]batchMetadata
 }
 
@@ -177,14 +177,14 @@ func (p *producer) addBatch(b batchMetadata) {
 	p.batchCount++
 }
 
-// setEpoch takes on an epoch; a new one forgets the batches of the old.
+// setEpoch sets the producer's epoch. If the epoch changes, the batches of the old epoch are forgotten.
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch, p.batchCount, p.oldestBatch = epoch, 0, 0
 	}
 }
 
-// update takes on what an append has added.
+// update applies the changes of an append, which were collected in next.
 func (p *producer) update(next *producer) {
 	p.setEpoch(next.epoch)
 	for i := range int(next.batchCount) {
@@ -193,8 +193,8 @@ func (p *producer) update(next *producer) {
 	p.coordinatorEpoch, p.txnFirstOffset, p.lastTimestamp = next.coordinatorEpoch, next.txnFirstOffset, next.lastTimestamp
 }
 
-// pendingProducer is a producer as it will be once the append is written: the fields of
-// its current state, but of the batches only the new ones.
+// pendingProducer is the state that a producer will have once the append is written. Its next field starts as a copy of
+// the current state, but holds only the new batches.
 type pendingProducer struct {
 	producerID   int64
 	known        *producer // its current state, nil if new
@@ -417,9 +417,9 @@ func (m *ProducerStateManager) prepareMarker(origin AppendOrigin, h *protocol.Re
 	return nil
 }
 
-// Commit applies what has been prepared; endOffset is one past the append's last offset.
-// Aborted transactions that it completes go to index, unless that is nil. If index fails
-// the state is still complete, and the error is index's.
+// Commit applies the prepared changes. endOffset is one past the last offset of the append. Aborted transactions that the
+// append completes are added to index, unless index is nil. If that fails, Commit still applies all changes and returns
+// the error from index.
 func (m *ProducerStateManager) Commit(endOffset int64, index AbortedTxnAppender) error {
 	m.endOffset = endOffset
 	t := m.table
@@ -463,7 +463,7 @@ func (m *ProducerStateManager) Discard() {
 		m.table = nil
 		return
 	}
-	// A follower's append may hold batches of many producers; an idle log keeps little.
+	// A follower's append may hold batches of many producers. Free large slices, so that an idle log uses little memory.
 	if cap(t.pending) > 4 {
 		t.pending, t.places, t.started, t.completed = nil, nil, nil, nil
 		return
@@ -472,7 +472,7 @@ func (m *ProducerStateManager) Discard() {
 	t.pending, t.started, t.completed = t.pending[:0], t.started[:0], t.completed[:0]
 }
 
-// insertTxn keeps the order of first offsets. New transactions mostly come last.
+// insertTxn inserts txn into a list sorted by first offset. It searches from the end, where new transactions usually go.
 func insertTxn(txns *[]openTxn, txn openTxn) {
 	i := len(*txns)
 	for i > 0 && (*txns)[i-1].firstOffset > txn.firstOffset {
@@ -552,7 +552,7 @@ func (m *ProducerStateManager) RemoveExpired(nowMs int64) int {
 		}
 	}
 	removed := before - len(m.table.producers)
-	m.Discard() // and with the last producer goes the table
+	m.Discard() // frees the table if no producer is left
 	return removed
 }
 

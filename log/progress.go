@@ -15,22 +15,23 @@ import (
 // progressName is a file of ours in a data directory; Apache Kafka does not look at it.
 const progressName = ".barnabas-progress"
 
-// progressFile records, about every second and without waiting for the disk, up to where logs have been written. If
-// the broker is killed, the page cache survives. So everything that was written before a note is complete, and the
-// next start need not check it again. If the machine loses its memory, the notes are worthless. Therefore the file
-// begins with the kernel's boot id: if that has changed, only the recovery point counts.
+// progressFile records how far each log has been written, about once a second and without syncing. Each such record is
+// called a progress note. If the broker is killed, the page cache survives, so everything written before a note is
+// complete and the next start need not check it. If the machine reboots, the page cache is lost and the notes are
+// worthless. The file therefore begins with the kernel's boot id. If the id has changed, recovery trusts only the recovery
+// point.
 //
 // After a failed sync the page cache cannot be trusted either: the kernel drops pages that it could not write, or
 // keeps them and never writes them. Then the file gets another magic at its beginning, and the next start checks
 // everything above the recovery points and writes it again.
 //
-// The file is a journal. A header, magic and boot id, then records:
+// The file is append-only. It has a header with the magic and the boot id, followed by records:
 //
 //	0 CRC-32C   4   of what follows the length
 //	4 length    2   of what follows
 //	6 the note, see [progressNote]
 //
-// A record that was cut short ends it. The last record of a log counts.
+// An incomplete record marks the end of the file. If a log has several records, the last one is used.
 type progressFile struct {
 	fs     FS
 	path   string
@@ -47,7 +48,7 @@ const (
 	progressMagic   = "BNPROG01"
 	progressFailed  = "BNFAIL01" // after a failure of the directory
 	progressMaxSize = 64 << 20
-	progressGrown   = 4 << 20 // from here on the file is rewritten when it holds mostly old notes
+	progressGrown   = 4 << 20 // the file is rewritten without old notes when it exceeds this size
 )
 
 // progressNote is the note of one log.
@@ -61,8 +62,8 @@ type progressNote struct {
 	epochs       []EpochEntry
 }
 
-// The number of leader epochs in a note, the newest ones. Older epochs must be written to the log's own epoch file
-// before, because a start does not read the batches that the note covers.
+// The number of leader epochs in a note, which holds the newest ones. Older epochs must already be in the log's own epoch
+// file, because recovery does not read the batches that the note covers.
 const progressEpochs = 8
 
 var progressTable = crc32.MakeTable(crc32.Castagnoli)
@@ -238,7 +239,7 @@ func (p *progressFile) note(logs []*Log) (skipped []*Log, err error) {
 	p.buf = p.buf[:0]
 	for _, l := range logs {
 		if l.failure.Load() != nil {
-			continue // what it has on the disk is unknown
+			continue // the state of its files is unknown
 		}
 		if l.truncating.Load() {
 			skipped = append(skipped, l)
@@ -306,8 +307,7 @@ func (p *progressFile) grown() bool {
 	return p.size > progressGrown
 }
 
-// forget makes the next start check everything of the log above the recovery point. It
-// is called with the log's truncating set.
+// forget makes the next start check all of the log above its recovery point. It is called with Log.truncating set.
 //
 // If the disk is full, it removes the file, and the next start trusts no log above its recovery point. The next note
 // begins a new file. Otherwise no topic could be deleted on a full disk to make room.

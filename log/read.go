@@ -6,13 +6,13 @@ import (
 	"os"
 )
 
-// Read returns the whole batches from the one that holds offset on, up to about maxBytes
-// and to the limit that upTo names. With minOneBatch the first batch is returned even
-// if it exceeds maxBytes; without it, a piece of it is, as old consumers expect. Aborted
-// transactions are looked up for UpToLastStable only.
+// Read returns whole batches, starting with the one that contains offset. It returns at most about maxBytes, and stops at
+// the limit that upTo selects. If the first batch is larger than maxBytes, Read returns all of it when minOneBatch is set,
+// and otherwise only its first maxBytes bytes, which is what old consumers expect. Aborted transactions are looked up only
+// for UpToLastStable.
 //
-// From the limit on, up to the log end offset, the region is empty. Beyond, or before
-// the log start offset, the error is an [OffsetOutOfRangeError].
+// If offset is between the limit and the log end offset, inclusive, the returned region is empty. If offset is above the
+// log end offset or below the log start offset, the error is an [OffsetOutOfRangeError].
 func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	for {
 		seen := l.seen()
@@ -27,19 +27,21 @@ func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (Fet
 	}
 }
 
-// readerView is the state of the log on which a reader without a lock has based its work.
+// readerView is the state of the log at the moment a lock-free read began. See changedSince.
 type readerView struct {
 	segments    *segmentList
 	truncations uint32
-	truncating  bool // files may still be cut, although segments and truncations do not change again
+	// truncating is set if a truncation was in progress. It may still shorten files without changing the two fields above
+	// again.
+	truncating bool
 }
 
 func (l *Log) seen() readerView {
 	return readerView{l.segments.Load(), l.truncations.Load(), l.truncating.Load()}
 }
 
-// changedSince reports whether err may come from a change of the log since v: segments were deleted before their file
-// was opened, or batches were truncated while they were read. The reader should then try again.
+// changedSince reports whether err may have been caused by a change to the log since v was taken: a segment was deleted
+// before its file was opened, or batches were truncated while they were being read. If so, the reader should retry.
 func (l *Log) changedSince(v readerView, err error) bool {
 	var outOfRange *OffsetOutOfRangeError
 	if errors.As(err, &outOfRange) {
@@ -56,9 +58,12 @@ func (l *Log) changedSince(v readerView, err error) bool {
 
 func (l *Log) read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	data := FetchData{FirstOffset: offset, NextOffset: offset, HighWatermark: l.highWatermark.Load(), LastStableOffset: l.LastStableOffset()}
-	// After the last stable offset: the markers of all transactions below it must be in these segments.
+	// Load the segments after the last stable offset. That order guarantees that the segments contain the markers of all
+	// transactions below that offset.
 	segments, end, activeSize := l.end()
-	data.LogStartOffset = l.logStartOffset.Load() // after the segments, which are deleted after it has been raised
+	// Load this after the segments. Deletion raises the log start offset before it removes segments, so this value is
+	// never older than the list.
+	data.LogStartOffset = l.logStartOffset.Load()
 	if err := l.Err(); err != nil {
 		return data, err
 	}
@@ -129,8 +134,10 @@ type segmentRead struct {
 	limit       int64
 	limitSlot   int
 
-	region      Region
-	nextOffset  int64 // in: the offset after the segment, or after its part that may be read
+	region Region
+	// The caller sets nextOffset to the offset that follows the readable part of the segment. If maxBytes ends the region
+	// earlier, run lowers it to the offset that follows the region.
+	nextOffset  int64
 	firstTooBig bool
 }
 
@@ -170,8 +177,8 @@ func (r *segmentRead) run() (found bool, err error) {
 	return true, nil
 }
 
-// cut returns the size of the whole batches, from first on, that fit into maxBytes. If first alone is larger, the
-// result is its whole size or, without minOneBatch, maxBytes.
+// cut returns the total size of the whole batches that fit into maxBytes, starting with the batch first. If that batch
+// alone is too large, cut returns its full size when minOneBatch is set, and otherwise maxBytes.
 func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader) (int64, error) {
 	if first.size > r.maxBytes {
 		r.nextOffset = first.lastOffset + 1
@@ -182,7 +189,7 @@ func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader)
 		r.nextOffset = r.offset
 		return r.maxBytes, nil
 	}
-	// Jump near the cut by the index, unless the walk is short anyway.
+	// Use the offset index to skip ahead to near the size limit, unless only a short scan is needed anyway.
 	limit := first.pos + r.maxBytes
 	if limit-first.end() > scanWindow {
 		e, _, err := o.lookupPosition(limit)
@@ -196,7 +203,7 @@ func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader)
 	}
 	pos, nextOffset, ok, err := scan.findEnd(limit)
 	if err != nil && scan.start > first.pos {
-		// The index may be wrong.
+		// The index may be wrong, so scan again from the first batch.
 		scan.reset(o.file.f, o.path, first.pos, r.end)
 		pos, nextOffset, ok, err = scan.findEnd(limit)
 	}
@@ -209,8 +216,8 @@ func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader)
 	return pos - first.pos, nil
 }
 
-// limitPosition returns the position in a segment at which the batches below the offset limit end. The last result is
-// cached in slot, unless that is negative, because many reads have the same limit.
+// limitPosition returns the file position at which a segment's batches below the offset limit end. Many reads have the
+// same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
 func limitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
 	if slot >= 0 {
 		if pos, ok := o.limits[slot].load(limit); ok && pos <= end {
@@ -234,8 +241,8 @@ func limitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot in
 	return pos, nil
 }
 
-// abortedBetween collects the aborted transactions that overlap the offsets from first up
-// to, not including, end; place is where the segment of first is in segments.
+// abortedBetween returns the aborted transactions that overlap the offset range [first, end). segments[place] is the
+// segment from which the first batch of that range was read.
 func (l *Log) abortedBetween(segments segmentList, place int, first, end int64) ([]AbortedTransaction, error) {
 	txns, err := l.collectAborted(segments[place:], first, end)
 	if err != nil || len(txns) == 0 {
@@ -259,10 +266,13 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 		var err error
 		txns, done, err = x.CollectAbortedTxns(txns, first, end)
 		if s.gone.Load() {
-			return nil, errSegmentGone // its index may lack what compaction removed
+			// The segment was deleted or replaced. The file just read may be the index of its compacted replacement, which
+			// omits the transactions that compaction removed.
+			return nil, errSegmentGone
 		}
 		if l.closed.Load() {
-			return nil, ErrClosed // its directory may have been renamed, and then the index was not found
+			// The log's directory may have been renamed. The index file would then be missing and appear to be empty.
+			return nil, ErrClosed
 		}
 		if err != nil || done {
 			return txns, err
@@ -271,10 +281,10 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 	return txns, nil
 }
 
-// BytesFrom returns how many bytes reads from offset up to the limit could return in all. It decides whether a waiting
-// fetch can be answered, and costs nothing while offset is at the limit. It returns [EnoughBytes] if the first records
-// are in an earlier segment than the limit: a read ends at the end of its segment, so more waiting would not make it
-// larger. It also returns EnoughBytes if a read would fail.
+// BytesFrom returns the total number of bytes that can be read between offset and the limit that upTo selects. Callers use
+// it to decide whether a waiting fetch can be answered. It does no I/O while offset is at the limit. It returns
+// [EnoughBytes] if the first records are in an earlier segment than the limit: a read stops at the end of its segment, so
+// waiting longer would not make it larger. It also returns EnoughBytes if a read would fail.
 func (l *Log) BytesFrom(offset int64, upTo UpTo) int64 {
 	for {
 		seen := l.seen()

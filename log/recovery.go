@@ -15,16 +15,16 @@ type segmentRecovery struct {
 	segment *segment
 	dir     string
 
-	// Everything below either of these was complete when it was noted, so its checksums are not computed again.
+	// Batches below either of these two bounds are known to be complete, so their checksums are not verified again.
 	trustedOffset int64 // the recovery point
-	trustedPos    int64 // place in the file
+	trustedPos    int64 // file position from the progress note
 
 	// The base offset of the next segment, or the largest offset if there is none. Batches of this segment at or above
 	// it had been cut off before the next segment was begun, and must not come back.
 	limit      int64
 	overlapped bool // there were such batches
 
-	markers bool // there are markers of transactions in what was looked at
+	markers bool // the scanned batches include transaction markers
 
 	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it.
 	// Sound batches are written again and synced.
@@ -80,9 +80,9 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 		if err := o.file.f.Truncate(end); err != nil {
 			return 0, 0, err
 		}
-		// A power cut must not bring the removed bytes back behind or among what is appended from now on. A batch whose
-		// first sector is an old one, and the next a new one, can seem to be sound: the checksum does not cover the base
-		// offset.
+		// Sync the truncation. Otherwise a power cut could bring the removed bytes back, after or mixed with newly
+		// appended ones. A batch with an old first sector and a new second sector could then look valid, because the
+		// checksum does not cover the base offset.
 		if err := syncFile(o.file.f); err != nil {
 			return 0, 0, err
 		}
@@ -96,11 +96,11 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	if end == 0 {
 		s.firstTimestamp = timestampUnknown
 	}
-	// As when a segment is closed: its largest timestamp has an entry.
+	// Add a time index entry for the largest timestamp, as when a segment is closed.
 	x.noteTime(s)
 	o.indexes.Store(x)
 	if err := o.writeIndexes(); err != nil && (!isFull(err) || isDiskError(err)) {
-		return 0, 0, err // on a full disk lookups do with the entries that are there
+		return 0, 0, err // a full disk is tolerated: lookups work with an incomplete index
 	}
 	o.indexes.Store(nil)
 	return nextOffset, size - end, nil
@@ -166,7 +166,7 @@ func rewriteIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, err
 // errUnsoundIndex says that an index entry points to where no batch begins.
 var errUnsoundIndex = errors.New("index entry points to no batch")
 
-// scan walks from the batch at from to the end of what is sound.
+// scan reads batches from the file position from until it reaches an invalid batch or the end of the segment.
 func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderEpochCache, from, size int64) (end, nextOffset int64, err error) {
 	l, s := r.log, r.segment
 	scan := l.manager.longScanners.Get().(*batchScanner)
@@ -226,7 +226,7 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, lastOffset i
 	case h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset:
 		return nil
 	}
-	scan.whole = true // and so it is with all that follow
+	scan.whole = true // all following batches need their checksum verified too
 	b, err := scan.bytes(&r.buf)
 	if err != nil {
 		return err
@@ -240,10 +240,9 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, lastOffset i
 	return err
 }
 
-// epochsInBatches finds the leader epochs of a log whose file of them is damaged: every
-// batch tells its own.
+// epochsInBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
 func (l *Log) epochsInBatches(segments segmentList) (*LeaderEpochCache, error) {
-	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // what the file holds is to be written over
+	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // makes the next flush overwrite the damaged file
 	for _, s := range segments {
 		var corrupt *CorruptBatchError
 		if err := l.epochsInSegment(s, epochs); errors.As(err, &corrupt) {
@@ -362,7 +361,7 @@ func (l *Log) replaySegment(p *ProducerStateManager, s *segment, from, end int64
 	}
 }
 
-// controlBatch returns the marker that the scan has come to.
+// controlBatch returns the bytes of the control batch at the scanner's current position.
 func controlBatch(o *openSegment, scan *batchScanner, buf *[]byte) ([]byte, error) {
 	const largest = 1 << 20 // a marker takes 78 bytes
 	if scan.header.size > largest {

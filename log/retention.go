@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// DeleteOldSegments removes the segments that the log start offset has passed and, unless
-// the topic is only compacted, those that retention.bytes and retention.ms let go. It
-// returns how many. Nothing at or above the high watermark goes.
+// DeleteOldSegments deletes the segments that lie entirely below the log start offset. If cleanup.policy includes delete,
+// it also deletes those that exceed retention.bytes or retention.ms. It never deletes records at or above the high
+// watermark. It returns the number of segments deleted.
 func (l *Log) DeleteOldSegments() (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,9 +60,9 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 	return deleted, nil
 }
 
-// deleteWhileLocked removes segments from the oldest on as long as old says so. next is
-// one past the segment's last offset, last whether it is the active one. If all go, a
-// new one is begun first.
+// deleteWhileLocked deletes segments, oldest first, for as long as the predicate old returns true. The predicate gets the
+// offset that follows the segment (next) and whether it is the active segment (last). If all segments are to be deleted, a
+// new one is rolled first.
 func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, last bool) (bool, error)) (int, error) {
 	segments := *l.segments.Load()
 	highWatermark := l.highWatermark.Load()
@@ -98,7 +98,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 		}
 		segments = *l.segments.Load()
 	}
-	// The log start offset first: a reader finds the segments or learns that they went.
+	// Raise the log start offset first, so that a reader either finds its segment or sees that its offset is out of range.
 	if _, err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
 		return 0, err
 	}
@@ -133,7 +133,7 @@ func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *Produce
 	return n, nil
 }
 
-// deleteSegmentsLocked is deleteSegmentLocked for several.
+// deleteSegmentsLocked calls deleteSegmentLocked for each of the segments.
 func (l *Log) deleteSegmentsLocked(segments segmentList, producers *ProducerStateManager, reason string) error {
 	for _, s := range segments {
 		if err := l.deleteSegmentLocked(s, producers, reason); err != nil {
@@ -159,19 +159,19 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, r
 		}
 		err := l.deleteLater(s.path(dir, suffix), delay)
 		if err != nil && (suffix == logSuffix || !isOfOneFile(err)) {
-			return err // an index without its segment is removed by the next start
+			return err // a leftover index is tolerated: the next start removes it
 		}
 	}
 	if path, ok := producers.ForgetSnapshot(s.baseOffset); ok {
 		if err := l.deleteLater(path, delay); isDiskError(err) {
-			return err // else it stays until the next start removes it
+			return err // other errors are ignored: the next start removes the file
 		}
 	}
 	l.manager.opts.Logger.Info("Deleted log segment", "partition", l.partition, "baseOffset", s.baseOffset, "size", s.size.Load(), "reason", reason)
 	return nil
 }
 
-// deleteLater renames a file, if there is one, to end in .deleted, and has it removed.
+// deleteLater renames a file to end in .deleted and schedules its removal. A missing file is not an error.
 func (l *Log) deleteLater(path string, delay time.Duration) error {
 	deleted := path + deletedSuffix
 	if err := l.fs().Rename(path, deleted); err != nil {

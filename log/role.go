@@ -54,8 +54,8 @@ func (l *Log) BecomeFollower(leaderEpoch int32) error {
 	return nil
 }
 
-// LeaderEpoch is the leader epoch of the role in force, -1 if the log has no role yet.
-// [Log.LatestEpoch] is that of the records.
+// LeaderEpoch returns the leader epoch of the log's current role, or -1 if it has no role yet. For the newest epoch in the
+// epoch cache, see [Log.LatestEpoch].
 func (l *Log) LeaderEpoch() int32 { return l.leaderEpoch.Load() }
 
 // checkRoleLocked refuses a call that does not fit the log's current role and epoch, and every call while another log
@@ -67,8 +67,8 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	return nil
 }
 
-// takeLeaderEpoch notes the epoch in which another log with the same batches leads. The batches do not tell of it if
-// nothing has been written in it.
+// takeLeaderEpoch adds the current leader epoch of another log, which has the same batches, to this log's epoch cache if
+// that log is the leader. Copying the batches does not transfer an epoch in which nothing has been written yet.
 func (l *Log) takeLeaderEpoch(from *Log) error {
 	if !from.leading.Load() {
 		return nil
@@ -78,7 +78,7 @@ func (l *Log) takeLeaderEpoch(from *Log) error {
 	return l.noteEpochLocked(from.LeaderEpoch(), l.logEndOffset.Load())
 }
 
-// takeRole gives the log the role of the one whose place it takes.
+// takeRole copies the role and leader epoch from the log that this one replaces.
 func (l *Log) takeRole(from *Log) {
 	from.mu.Lock()
 	leaderEpoch, leading := from.leaderEpoch.Load(), from.leading.Load()

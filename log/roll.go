@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// segmentForLocked returns the segment to append to: the active one, or a new one if
-// appending size bytes of batches from about firstOffset to lastOffset would make that
-// too big, too old, its indexes too full, or its offsets too far apart.
+// segmentForLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
+// That is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its
+// offsets too far apart. In those cases a new segment is rolled.
 func (l *Log) segmentForLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
 	s := l.segments.Load().active()
 	roll, err := l.shouldRollLocked(s, cfg, size, lastOffset, maxTimestamp, nowMs)
@@ -115,7 +115,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 	}
 	l.setSegmentsLocked(append(slices.Clip(segments), s))
 
-	// With a snapshot at the base of each segment, no start needs to read older ones.
+	// Take a snapshot at the base of each segment, so that recovery never needs to replay older segments.
 	producers.SetEndOffset(base)
 	if err := l.takeSnapshotLocked(producers, false); err != nil {
 		return nil, err

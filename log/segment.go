@@ -19,12 +19,12 @@ const (
 type segment struct {
 	baseOffset int64
 
-	// Bytes of whole batches in the file; more may be there after a failed write. Stored
-	// after the write, so that what a reader sees can be read.
+	// size is the number of bytes of whole batches in the file. The file may be longer after a failed write. The size is
+	// stored after the write, so a reader can always read as many bytes as it sees here.
 	size atomic.Int64
 
-	// Set, with openMu held, before the files of a segment that is no longer the log's are
-	// renamed: from then on their names may be another segment's.
+	// gone is set, with openMu held, before the files of a removed segment are renamed. From then on, their names may
+	// belong to another segment.
 	gone atomic.Bool
 
 	open     atomic.Pointer[openSegment]
@@ -38,7 +38,7 @@ type segment struct {
 
 	maxTimestamp       atomic.Int64 // the largest so far, or timestampUnknown
 	maxTimestampOffset int64        // last offset of the batch that has it
-	firstTimestamp     int64        // the largest of the first append, by which segment.ms counts
+	firstTimestamp     int64        // max timestamp of the first batch; segment.ms counts from it
 	created            int64        // ms; segment.ms counts from here if the first append has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
 	bytesSinceIndex    int64        // since the last index entry
@@ -105,7 +105,7 @@ type segmentList []*segment
 
 func (l segmentList) active() *segment { return l[len(l)-1] }
 
-// floor is the place of the segment that would hold offset, -1 if all begin after it.
+// floor returns the index of the segment that would hold offset, or -1 if all segments begin after offset.
 func (l segmentList) floor(offset int64) int {
 	low, high := 0, len(l)
 	for low < high {
@@ -134,23 +134,23 @@ type openSegment struct {
 	segment *segment
 	file    *openFile
 	path    string      // of the .log file when it was opened, for messages
-	used    atomic.Bool // since the cache last looked
+	used    atomic.Bool // used since the segment cache last cleared this flag
 	doubted atomic.Bool // the index was found to be wrong
 
-	// Only of the active segment, and only once something is appended; nil if the index
-	// files hold everything.
+	// indexes is set only for the active segment, once something has been appended. It is nil if the index files are
+	// complete.
 	indexes atomic.Pointer[activeIndexes]
 
 	cache indexCache // of the offset index file, while indexes is nil
 
-	// The positions of the high watermark and the last stable offset, when they lay in
-	// this segment and were last looked up.
+	// limits caches the file positions of the high watermark and the last stable offset, from the last time that each was
+	// looked up in this segment.
 	limits [2]offsetPosition
 }
 
 type activeIndexes struct {
-	// The file of times is written first: recovery takes the largest timestamp up to the
-	// last entry of the file of offsets from it.
+	// The time index file is always written before the offset index file. Recovery relies on it for the largest timestamp
+	// up to the last entry of the offset index.
 	offsets, times *sparseIndex
 	lastTime       indexEntry // the newest time entry; key noTimestamp if there is none
 }
@@ -197,7 +197,7 @@ func (o *openSegment) lookup(target int64, byValue bool) (indexEntry, int, error
 	}
 	e, slot, err := o.cache.lookup(o.log.fs(), indexFile{of: o, suffix: indexSuffix}, offsetEntrySize, -1, target, byValue)
 	if o.segment.gone.Load() {
-		return e, slot, errSegmentGone // it may have been another's index
+		return e, slot, errSegmentGone // the file just read may belong to another segment
 	}
 	return e, slot, err
 }
@@ -231,7 +231,7 @@ func (o *openSegment) walkFrom(scan *batchScanner, offset, end int64) error {
 	return nil
 }
 
-// errSegmentGone says that a segment was deleted or replaced. Readers look again.
+// errSegmentGone says that a segment was deleted or replaced. Readers retry with the new segment list.
 var errSegmentGone = fmt.Errorf("the segment is gone: %w", os.ErrNotExist)
 
 // lookupTime finds the last time index entry whose timestamp is not above timestamp.
@@ -247,8 +247,8 @@ func (o *openSegment) lookupTime(timestamp int64) (indexEntry, int, error) {
 	return e, slot, err
 }
 
-// acquire returns the segment opened, with a hold on its file that the caller releases.
-// create is for the appender, whose segment may not have a file yet.
+// acquire opens the segment if necessary and returns it with a reference to its file, which the caller must release. If
+// create is set, a missing file is created: the active segment may have none before the first append.
 func (l *Log) acquire(s *segment, create bool) (*openSegment, error) {
 	for {
 		if o := s.open.Load(); o != nil {

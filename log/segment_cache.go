@@ -21,8 +21,8 @@ func newSegmentCache(max int) *segmentCache {
 	return &segmentCache{max: max, at: make(map[*openSegment]int)}
 }
 
-// add counts a segment just opened. It may close another one, and so is called without
-// openMu of any log held; the caller may hold its own log's mu.
+// add registers a segment that has just been opened. It may close another segment, so the caller must not hold the openMu
+// of any log. The caller may hold the mu of its own log.
 func (c *segmentCache) add(o *openSegment) {
 	c.mu.Lock()
 	c.at[o] = len(c.open)
@@ -40,7 +40,7 @@ func (c *segmentCache) add(o *openSegment) {
 	}
 }
 
-// remove stops counting a segment. It may not be known any more.
+// remove unregisters a segment. It does nothing if the segment has already been removed.
 func (c *segmentCache) remove(o *openSegment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -28,10 +28,9 @@ const (
 	timeEntrySize   = 12 // timestamp 8, offset relative to the segment's base 4
 )
 
-// indexEntry is an entry of an offset index (key: relative offset, value: position of
-// the append that holds it as its last) or of a time index (key: timestamp, value:
-// relative offset of the last record of the batch that has it). Keys ascend, values do
-// not descend.
+// indexEntry is an entry of an offset index or a time index. In an offset index, the key is the relative last offset of a
+// batch and the value is the batch's file position. In a time index, the key is a timestamp and the value is the relative
+// last offset of the batch with that timestamp. Keys increase, and values never decrease.
 type indexEntry struct {
 	key   int64
 	value uint32
@@ -53,9 +52,8 @@ func parseIndexEntry(b []byte, entrySize int) indexEntry {
 	return indexEntry{int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:])}
 }
 
-// The number of entries kept in memory: at least tailKept of the newest (if there are
-// so many), at most tailMax, of which those that are not yet in the file are written
-// when the tail is full.
+// The newest entries of an index, its tail, are kept in memory. When the tail reaches tailMax entries, it is written to
+// the file and shrinks to the newest tailKept.
 const (
 	tailMax  = 256
 	tailKept = 128
@@ -65,14 +63,14 @@ const (
 // in the file, so that a busy partition needs some kilobytes whatever its segment size. The log's lock guards
 // appending; any goroutine may search at the same time.
 //
-// The file holds exactly the entries written, without Apache's preallocated room behind
-// them; after a clean shutdown the two are the same.
+// The file holds exactly the entries written. Unlike Apache Kafka, this program does not preallocate space after them.
+// After a clean shutdown the files of both programs are the same.
 type sparseIndex struct {
 	fs        FS
 	path      atomic.Pointer[string] // changes only when a log's directory is renamed
 	entrySize int
 
-	// The other index of the segment, if its file must never end before the file of this one. It is written first.
+	// before, if not nil, is the segment's other index. It is written first, so that its file is never behind this one.
 	before *sparseIndex
 
 	cache   indexCache
@@ -121,8 +119,8 @@ func openSparseIndex(fsys FS, path string, entrySize int) (*sparseIndex, error) 
 	return x, x.reload(f, count)
 }
 
-// indexFileCount is the number of entries in an index file. Apache Kafka makes room behind
-// them, which a crash leaves as zeros: those are none.
+// indexFileCount returns the number of entries in an index file. Apache Kafka preallocates index files, and a crash leaves
+// that space filled with zeros. Such trailing zeros are not counted.
 func indexFileCount(f File, entrySize int) (int, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -287,9 +285,8 @@ func above(e indexEntry, target int64, byValue bool) bool {
 	return e.key > target
 }
 
-// indexCache keeps pieces of an index file that were looked up in last, so that readers
-// that go through a segment open its index file only every few megabytes. Any goroutine
-// may use it. It lives no longer than the segment stays open and uncut.
+// indexCache caches the most recently used pieces of an index file, so that a sequential reader opens the index file only
+// once every few megabytes. It is safe for concurrent use. It is discarded when the segment is closed or truncated.
 type indexCache struct {
 	pieces [4]atomic.Pointer[indexPiece]
 	next   atomic.Uint32
@@ -302,8 +299,8 @@ func (c *indexCache) reset() {
 	}
 }
 
-// indexFile names an index file: by its path, or as that of a segment, whose path is put
-// together only if the file must be opened.
+// indexFile identifies an index file, either by path or by segment and suffix. In the second form the path is built only
+// if the file has to be opened.
 type indexFile struct {
 	path   string
 	of     *openSegment
@@ -328,8 +325,8 @@ type indexPiece struct {
 // The number of entries in a piece.
 const pieceSize = 256
 
-// lookup finds the last entry among the first count in the file, or among all if count
-// is negative and the file is complete.
+// lookup returns the last entry that is not above target, and its number. It searches the first count entries of the file.
+// A negative count means that the file is complete and all its entries are searched.
 func (c *indexCache) lookup(fsys FS, file indexFile, entrySize, count int, target int64, byValue bool) (indexEntry, int, error) {
 	for i := range c.pieces {
 		if p := c.pieces[i].Load(); p != nil && p.covers(target, byValue) {
@@ -379,7 +376,7 @@ func readIndexPiece(fsys FS, path string, entrySize, count int, target int64, by
 			return nil, err
 		}
 	}
-	// Which piece: the last whose first entry is not above target.
+	// Find the last piece whose first entry is not above target.
 	low, high := 0, (count+pieceSize-1)/pieceSize // the answer lies in [low, high)
 	var b [timeEntrySize]byte
 	for high-low > 1 {

@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// OffsetForTimestamp finds the first record whose timestamp is at or after timestamp and
-// whose offset is below the limit that upTo names, or, for the special timestamps, what
-// they mean. If there is none, Offset is -1.
+// OffsetForTimestamp finds the first record whose timestamp is at or after timestamp and whose offset is below the limit
+// that upTo selects. It also handles the special values such as TimestampLatest. If there is no match, Offset is -1.
 func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, error) {
 	none := TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	if err := l.Err(); err != nil {
@@ -126,8 +125,8 @@ func (l *Log) maxTimestampOfLocked(s *segment) (int64, error) {
 	return largest, nil
 }
 
-// findMaxTimestamp finds the largest timestamp of a segment that was closed, and where it is:
-// in the last entry of its time index if the batches confirm that, else in the batches.
+// findMaxTimestamp returns the largest timestamp of a closed segment and its offset. It uses the last time index entry if
+// the batches confirm that entry, and otherwise scans all batches.
 func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 	o, err := l.acquire(s, false)
 	if err != nil {
@@ -141,7 +140,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 	if count > 0 {
 		confirmed, err := o.confirmsTime(e)
 		if err == nil && confirmed {
-			// Entries may be missing at the end of the index. The newest batches tell.
+			// Entries may be missing at the end of the index, so check the newest batches for a larger timestamp.
 			var last indexEntry
 			if last, _, err = o.lookupPosition(s.size.Load() - 1); err == nil {
 				largest, _, err = o.largestTimestampFrom(int64(last.value))
@@ -231,8 +230,7 @@ func (l *Log) lastModified(s *segment) (int64, error) {
 	return info.ModTime().UnixMilli(), nil
 }
 
-// searchSegment finds the first record of the segment that is not below from and whose
-// timestamp is not below timestamp.
+// searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
 func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset, error) {
 	o, err := l.acquire(s, false)
 	if err != nil {

@@ -42,7 +42,7 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	}
 	err = l.truncateLocked(offset)
 	end := l.logEndOffset.Load()
-	if l.rest != nil { // the truncation is finished later, and lowers the end only then
+	if l.rest != nil { // the truncation will be finished later and may not have lowered the end yet
 		end = min(end, offset)
 	}
 	cut = l.takeCutLocked(end)
@@ -52,7 +52,7 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	return true, nil
 }
 
-// takeCutLocked removes and returns the waiters for records from end on, which have been cut off or will be.
+// takeCutLocked removes and returns the waiters for records at or above end, which have been or will be truncated.
 func (l *Log) takeCutLocked(end int64) []durableWaiter {
 	return l.takeWaitersLocked(func(w durableWaiter) bool { return w.offset > end })
 }
@@ -101,7 +101,8 @@ func (l *Log) truncateLocked(offset int64) error {
 	if cut.size, err = l.positionOf(cut.kept, offset, cut.kept.size.Load(), -1); err != nil {
 		return err
 	}
-	// What readers see changes first. A reader that is inside the removed part finds out by l.truncations.
+	// Update the state that readers see before changing any file. A reader that is already inside the removed part detects
+	// the truncation because l.truncations changes.
 	kept := segments[:keep:keep]
 	l.truncations.Add(1)
 	l.endVersion.Add(1)
@@ -112,15 +113,15 @@ func (l *Log) truncateLocked(offset int64) error {
 	return l.finishLocked("truncate", cut.finish)
 }
 
-// truncation has the steps of a truncation that are left when the log end offset in memory has been lowered.
+// truncation holds the state for the steps that remain after the log end offset has been lowered in memory.
 type truncation struct {
 	log       *Log
 	offset    int64
 	producers *ProducerStateManager
-	removed   segmentList // whose files are still there
-	kept      *segment    // the last one
-	size      int64       // of kept
-	unsynced  bool        // names of files that have been removed
+	removed   segmentList // segments whose files have yet to be deleted
+	kept      *segment    // the last segment that remains
+	size      int64       // the new size of that segment
+	unsynced  bool        // files were removed, and the directory is not synced yet
 }
 
 // finish brings the files and all state in line with the log's end. It can be called again if it failed.
@@ -129,15 +130,15 @@ func (t *truncation) finish() error {
 	if err := l.lowerStartLocked(t.offset); err != nil {
 		return err
 	}
-	// The newest segment goes first, so that a crash leaves no hole: the log then only ends later than it should.
+	// Delete the newest segment first. A crash then leaves a log that is too long, but has no hole.
 	for n := len(t.removed); n > 0; n-- {
 		if err := l.deleteSegmentLocked(t.removed[n-1], t.producers, "log truncation"); err != nil {
 			return err
 		}
 		t.removed, t.unsynced = t.removed[:n-1], true
 	}
-	// A power cut must not bring back a snapshot of the state before the truncation: by its name it would fit the
-	// batches that are appended now.
+	// Durably remove the snapshots above the truncation offset. If a power cut brought one back, it would appear to
+	// describe the new batches at the same offsets.
 	if newest, ok := t.producers.LatestSnapshot(); ok && newest > t.offset {
 		t.unsynced = true
 		if err := t.producers.RemoveSnapshotsAfter(t.offset); err != nil {
@@ -173,9 +174,9 @@ func (t *truncation) finish() error {
 	return nil
 }
 
-// distrust withdraws, on the disk, everything that says that the log above offset is synced or complete. This must
-// happen before that part is cut off and other batches take its place. Otherwise a start after a crash would trust the
-// new batches without checking them.
+// distrust withdraws every record on the disk that marks the log above offset as synced or complete. It must be called
+// before that part is truncated and overwritten. Otherwise recovery after a crash would trust the new batches without
+// checking them.
 func (l *Log) distrust(offset int64) error {
 	dir := l.location.Load().dir
 	if err := dir.progress.forget(l); err != nil {
@@ -198,8 +199,8 @@ func (l *Log) distrust(offset int64) error {
 	return l.manager.checkpointRecoveryPoints(dir)
 }
 
-// lowerStartLocked lowers the log start offset before a truncation below it changes files, and writes its checkpoint.
-// With the old checkpoint, the next start would take the batches that are appended from now on for deleted ones.
+// lowerStartLocked lowers the log start offset and writes its checkpoint, before a truncation below that offset changes
+// any file. With the old checkpoint, the next start would treat newly appended batches as deleted.
 func (l *Log) lowerStartLocked(offset int64) error {
 	start, dir := l.logStartOffset.Load(), l.location.Load().dir
 	if offset >= start {
@@ -213,7 +214,7 @@ func (l *Log) lowerStartLocked(offset int64) error {
 	written, err := dir.logStarts.Read()
 	dir.checkpointMu.Unlock()
 	if err == nil && written[l.partition] <= offset {
-		return nil // usually so, and then the truncation needs no room on the disk
+		return nil // the usual case, in which the truncation needs no free disk space
 	}
 	err = l.manager.writeCheckpoint(dir, dir.logStarts, logStartOf)
 	if err != nil {
@@ -223,11 +224,12 @@ func (l *Log) lowerStartLocked(offset int64) error {
 	return err
 }
 
-// leaveJournalLocked makes void what the journal has of the log. What only the journal has is synced before.
+// leaveJournalLocked invalidates the log's records in the journal. It first syncs the segments, because some batches may
+// be durable only in the journal.
 func (l *Log) leaveJournalLocked() error {
 	l.durableIn = nil
 	journal := l.location.Load().dir.journal
-	// The durable offset does not count what an earlier process has written to the journal.
+	// Compare with the log end offset, because the durable offset omits what an earlier process wrote to the journal.
 	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.has(l) {
 		segments := *l.segments.Load()
 		for _, s := range segments[max(0, segments.floor(synced)):] {
@@ -257,9 +259,10 @@ func (l *Log) cutSegmentLocked(s *segment, offset, pos int64) error {
 	if err := o.file.f.Truncate(pos); err != nil {
 		return err
 	}
-	// What was cut off must not come back behind what is appended now.
+	// Sync, so that a power cut cannot bring the truncated bytes back after newly appended batches.
 	if err := syncFile(o.file.f); err != nil {
-		// This sync does not wait for others, because mu is held. It may have taken their error, so they must not count.
+		// This sync bypasses syncMu, because mu is held. The kernel reports a write error to only one sync, so a
+		// concurrent sync may wrongly succeed. Make sure that its result is not used.
 		s.syncFailed.Store(true)
 		l.truncations.Add(1)
 		return err
@@ -297,8 +300,8 @@ func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 	return nil
 }
 
-// rescanMaxTimestampLocked finds the largest timestamp among the batches that are left:
-// that of the newest time entry, or one after it.
+// rescanMaxTimestampLocked recomputes the largest timestamp after a truncation. It is either the timestamp of the newest
+// time index entry or that of a later batch.
 func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegment, size int64) error {
 	largest, at := x.lastTime.key, s.baseOffset+int64(x.lastTime.value)
 	e, _, err := x.offsets.lookup(int64(x.lastTime.value), false)
@@ -365,7 +368,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		return err
 	}
 	segments := *l.segments.Load()
-	l.truncations.Add(1) // a flush under way must not count what it has seen as synced, even if the rest is done later
+	// Increment now, even if the remaining steps run later, so that a flush in progress does not record its offsets as
+	// synced.
+	l.truncations.Add(1)
 	return l.finishLocked("truncate", func() error {
 		if err := l.lowerStartLocked(offset); err != nil {
 			return err
@@ -380,7 +385,7 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := producers.TruncateFullyAndStartAt(offset); err != nil {
 			return err
 		}
-		// A power cut must not bring the old segments back behind what is appended now.
+		// Sync, so that a power cut cannot bring the old segments back after new batches have been appended.
 		if err := l.fs().SyncDir(l.Dir()); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ type AbortedTxn struct {
 	ProducerID       int64
 	FirstOffset      int64 // of the transaction's first batch
 	LastOffset       int64 // of its abort marker
-	LastStableOffset int64 // what it became when the marker was written
+	LastStableOffset int64 // the last stable offset once the marker is replicated
 }
 
 const (
@@ -44,7 +44,7 @@ func appendAbortedTxn(dst []byte, t AbortedTxn) []byte {
 	return be.AppendUint64(dst, uint64(t.LastStableOffset))
 }
 
-// parseAbortedTxn reads the entry at the start of b, which has one.
+// parseAbortedTxn parses the entry at the start of b. b must hold a whole entry.
 func parseAbortedTxn(b []byte) (AbortedTxn, error) {
 	be := binary.BigEndian
 	if v := int16(be.Uint16(b)); v > abortedTxnVersion {
@@ -76,15 +76,14 @@ func ParseTxnIndex(b []byte) ([]AbortedTxn, error) {
 // the order of their markers. Consumers that read committed records get these entries with their fetches. Most
 // segments have no aborted transactions, and then neither a file nor a TransactionIndex.
 //
-// The file is opened for each use: aborts are rare, and an index that is read again is in
-// the page cache. Any goroutine may collect; the log's lock guards the methods that
-// change something.
+// The file is opened for each use, because aborts are rare and a frequently read index stays in the page cache. Any
+// goroutine may read entries. The methods that modify the index must be called with the log's lock held.
 type TransactionIndex struct {
 	fs FS
 
 	mu         sync.Mutex // guards the fields below; they are changed only with the log's lock held too
 	path       string
-	size       int64        // of the entries in the file; -1 until it has been looked at
+	size       int64        // bytes of entries in the file; -1 until the file has been read
 	lastOffset int64        // of the newest entry in the file, or -1
 	owed       []AbortedTxn // entries that are not in the file yet, see [TransactionIndex.owe]
 }
@@ -119,15 +118,15 @@ func (x *TransactionIndex) each(fn func(AbortedTxn) bool) error {
 		return goOn
 	})
 	for i := 0; err == nil && goOn && i < len(owed); i++ {
-		if owed[i].LastOffset > last { // else it has just been written
+		if owed[i].LastOffset > last { // skip entries that were written to the file since the copy above
 			goOn = fn(owed[i])
 		}
 	}
 	return err
 }
 
-// eachInFile calls fn for the entries in the first size bytes of the file, or in all of it if size is negative, until it returns false. There
-// are none if there is no file, and a cut-off one at the end does not count.
+// eachInFile calls fn for each entry in the first size bytes of the file, until fn returns false. A negative size means
+// the whole file. A missing file has no entries, and an incomplete entry at the end is ignored.
 func (x *TransactionIndex) eachInFile(path string, size int64, fn func(AbortedTxn) bool) error {
 	if size == 0 {
 		return nil
@@ -165,7 +164,7 @@ func (x *TransactionIndex) eachInFile(path string, size int64, fn func(AbortedTx
 	}
 }
 
-// Append adds an aborted transaction. Its last offset must be above all before.
+// Append adds an aborted transaction. Its last offset must be higher than that of every existing entry.
 func (x *TransactionIndex) Append(t AbortedTxn) error {
 	if err := x.settle(); err != nil {
 		return err
@@ -183,8 +182,8 @@ func (x *TransactionIndex) owe(t AbortedTxn) {
 	x.owed = append(x.owed, t)
 }
 
-// settle writes the entries that owe has added, one by one: a write that fails leaves no complete entry behind, and
-// the next write covers what it left.
+// settle writes the entries that owe has kept in memory. It writes one at a time, so that a failed write never leaves a
+// complete entry behind and the next write overwrites the partial one.
 func (x *TransactionIndex) settle() error {
 	for len(x.owed) > 0 {
 		if err := x.write(x.owed[0]); err != nil {
@@ -223,7 +222,7 @@ func (x *TransactionIndex) setEnd(size, lastOffset int64) {
 	x.size, x.lastOffset = size, lastOffset
 }
 
-// learnEnd looks at the file if that has not been done.
+// learnEnd reads the file to find its size and last offset, unless they are already known.
 func (x *TransactionIndex) learnEnd() error {
 	if x.size >= 0 {
 		return nil

@@ -53,8 +53,8 @@ func (l *Log) finishLocked(op string, rest func() error) error {
 	return failure
 }
 
-// finish runs again what was given up half done or could not be written. The log is back in service when that
-// succeeds.
+// finish retries the log's half-done operation and its unwritten transaction index entries. If the operation succeeds, the
+// log returns to service.
 func (l *Log) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

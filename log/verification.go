@@ -26,7 +26,7 @@ type firstSequence struct {
 	atMs     int64
 }
 
-// maxFirstSequences is how many of them a log remembers.
+// maxFirstSequences is the largest number of firstSequence entries that a log keeps.
 const maxFirstSequences = 1000
 
 // BeginVerification begins the append of a producer's transactional batch, whose first sequence is given. If open is
@@ -59,9 +59,9 @@ func (v *Verification) End() {
 	}
 }
 
-// NoteRefused notes that the broker has refused a producer's batch with an error after which the producer sends it
-// again. If the log does not know the producer, it would accept any sequence. Now it refuses later batches until this
-// one has come.
+// NoteRefused records that the broker rejected a producer's batch with a retriable error. A log normally accepts any
+// sequence number from an unknown producer. After this call it rejects the producer's later batches until the rejected one
+// has been resent.
 func (l *Log) NoteRefused(producerID int64, epoch int16, sequence int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,7 +77,8 @@ func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
 	if l.firstSequences == nil {
 		l.firstSequences = make(map[int64]firstSequence)
 	}
-	// Clients can use any number of producer ids. Some entry has to go then, and its producer is checked less strictly.
+	// Clients can use any number of producer ids. If the map is full, evict an arbitrary entry. The producer of that entry
+	// is then checked less strictly.
 	for id := range l.firstSequences {
 		if len(l.firstSequences) < maxFirstSequences {
 			break
@@ -100,7 +101,7 @@ func (l *Log) checkFirstSequenceLocked(producers *ProducerStateManager, h *proto
 	return nil
 }
 
-// expireSequencesLocked forgets the first sequences of producers that have not come again.
+// expireSequencesLocked forgets the first sequences that were recorded at or before beforeMs.
 func (l *Log) expireSequencesLocked(beforeMs int64) {
 	for id, s := range l.firstSequences {
 		if s.atMs <= beforeMs {

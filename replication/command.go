@@ -29,7 +29,7 @@ type Command struct {
 	Action  Action
 
 	ControllerEpoch int32
-	LeaderEpoch     int32 // -1 in Stop and StopAndDelete: whatever the epoch is
+	LeaderEpoch     int32 // -1 in Stop and StopAndDelete matches any epoch
 
 	// For BecomeLeader and BecomeFollower.
 	Leader         int32 // -1: there is none

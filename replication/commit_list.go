@@ -12,7 +12,7 @@ type commitList struct {
 	mu      sync.Mutex
 	epoch   int32
 	waiting []commitWaiter
-	gaveUp  int // writers that have given up since the list was last searched for them
+	gaveUp  int // writers that have timed out since the list was last purged
 }
 
 type commitWaiter struct {
@@ -21,7 +21,7 @@ type commitWaiter struct {
 	done   func(error)
 }
 
-// begin starts another leader epoch and returns the writers that still wait in the one before.
+// begin starts a new leader epoch and returns the writers that were still waiting in the previous one.
 func (c *commitList) begin(leaderEpoch int32) []commitWaiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -31,7 +31,7 @@ func (c *commitList) begin(leaderEpoch int32) []commitWaiter {
 	return waiting
 }
 
-// add reports false if the leader epoch has ended.
+// add registers a writer. It returns false if the writer's leader epoch has ended.
 func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,11 +43,12 @@ func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 	return true
 }
 
-// leastGaveUp is how many writers must have given up before the list is searched for them.
+// leastGaveUp is the minimum number of timed-out writers before the list is purged of them.
 const leastGaveUp = 64
 
-// noteGaveUp notes that a writer has given up. When half of the list has, it removes them: the high watermark may not move for
-// as long as a follower or the controller does not answer, and clients go on to send requests.
+// noteGaveUp records that a writer has stopped waiting. Once half of the writers in the list have, it removes them.
+// Otherwise the list could grow without bound: the high watermark can stall for as long as a follower or the controller
+// does not respond, while clients keep sending requests.
 func (c *commitList) noteGaveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -32,7 +32,7 @@ func (f *fetcher) takeFetched(ctx context.Context, p *followed, answer *kmsg.Fet
 	}
 	if len(answer.RecordBatches) == 0 {
 		if atEnd, err, connErr := f.isAtEnd(ctx, p, answer); err != nil || connErr != nil || !atEnd {
-			return err, connErr // the next answer may have room for this partition
+			return err, connErr // the next response may have room for this partition
 		}
 	}
 	rest := answer.RecordBatches
@@ -41,7 +41,7 @@ func (f *fetcher) takeFetched(ctx context.Context, p *followed, answer *kmsg.Fet
 			return err
 		}
 		if len(rest) == 0 && len(answer.RecordBatches) > 0 {
-			return nil // all are equal: the next response goes on from here
+			return nil // all batches match; the comparison continues with the next response
 		}
 		_, err = l.TruncateTo(p.compared, p.leaderEpoch)
 		p.compared = -1
@@ -53,14 +53,15 @@ func (f *fetcher) takeFetched(ctx context.Context, p *followed, answer *kmsg.Fet
 	next := *answer
 	next.RecordBatches = rest
 	if p.compared >= 0 {
-		next.HighWatermark = min(next.HighWatermark, p.compared) // what is above may differ
+		next.HighWatermark = min(next.HighWatermark, p.compared) // records above this offset may still differ
 	}
 	return p.appendFetched(p.leaderEpoch, &next), nil
 }
 
-// isAtEnd reports whether the leader's log ends at the offset up to which it has been compared. It is called when the leader has
-// answered without records, which it also does if other partitions have filled the answer, or while it throttles this follower. The
-// high watermark in the answer does not tell: a new leader may know an older one than this follower.
+// isAtEnd reports whether the leader's log ends at the offset that the comparison has reached. It is called after a
+// response without records. Such a response proves nothing by itself, because the leader also sends one if other
+// partitions filled the response or if it is throttling this follower. The high watermark in the response is no proof
+// either, because a new leader may have an older high watermark than this follower.
 func (f *fetcher) isAtEnd(ctx context.Context, p *followed, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
 	if answer.HighWatermark > p.compared {
 		return false, nil, nil
@@ -69,8 +70,9 @@ func (f *fetcher) isAtEnd(ctx context.Context, p *followed, answer *kmsg.FetchRe
 	return end <= p.compared, err, connErr
 }
 
-// commonBatches compares batches with those that the log has from an offset on. It returns the batches from the first
-// different one on, and the offset after the equal ones. It ignores a batch that is cut off at the end.
+// commonBatches compares batches with the log's own batches, starting at offset from. It returns the first batch that
+// differs together with all later ones, and the offset that follows the matching batches. An incomplete batch at the end
+// is ignored.
 func commonBatches(l *log.Log, from int64, batches []byte) (rest []byte, next int64, err error) {
 	var own []byte
 	for len(batches) > 0 {
@@ -78,7 +80,7 @@ func commonBatches(l *log.Log, from int64, batches []byte) (rest []byte, next in
 		if err != nil || size > len(batches) {
 			return nil, from, nil
 		}
-		if len(own) == 0 { // at first, and where a segment of this log ends
+		if len(own) == 0 { // on the first iteration, and at each segment boundary of this log
 			read, err := l.Read(from, len(batches), log.UpToLogEnd, true)
 			if err != nil {
 				return batches, from, err

@@ -15,7 +15,7 @@ type Feed struct {
 	mu      sync.Mutex
 	closed  bool
 	changed []*FeedEntry
-	wake    func() // of the fetch that waits; nil
+	wake    func() // wakes the waiting fetch; nil if none is waiting
 }
 
 // FeedEntry is a partition in a feed.
@@ -66,7 +66,7 @@ func (e *FeedEntry) mark() (wake func()) {
 	return wake
 }
 
-// Take returns the partitions that have changed since the last Take, the first one first.
+// Take returns the partitions that have changed since the last Take, in the order in which they changed.
 func (f *Feed) Take() []*FeedEntry {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,7 +101,7 @@ func (f *Feed) Interrupt() {
 	}
 }
 
-// Close ends the feed. Partitions forget it when they change next.
+// Close closes the feed. Each partition drops its entry lazily, the next time that its list of feeds is modified.
 func (f *Feed) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -122,8 +122,8 @@ func (l *waiterList) addFeed(e *FeedEntry) {
 	l.count.Add(1)
 }
 
-// markFeeds marks the partition as changed for some followers, though it has not changed. They then name it in a fetch
-// again, which proves what they have.
+// markFeeds marks the partition as changed in the feeds of the given followers, even though it has not changed. Their
+// fetches then read the partition again, which shows the leader how far they have replicated.
 func (l *waiterList) markFeeds(brokers []int32) {
 	var wakes []func()
 	l.mu.Lock()

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetcher copies the partitions that one other broker leads. It repeats one cycle: take over changes of the controller,
-// send a fetch that names the partitions whose state has changed, and append the records of the response.
+// fetcher replicates the partitions that one other broker leads. It runs in a loop: apply the controller's changes, send a
+// fetch for the partitions whose state has changed, and append the records in the response.
 type fetcher struct {
 	manager *Manager
 	source  int32
@@ -21,30 +21,32 @@ type fetcher struct {
 	mu      sync.Mutex
 	changes map[*Partition]int32 // the leader epochs to follow from now on, noLeader to stop
 
-	// Used only by the goroutine that runs.
+	// The fields below are used only by the fetcher's goroutine.
 	conn       LeaderConnection
 	session    followSession
 	partitions map[*Partition]*followed
 	byKey      map[followKey]*followed
 	touched    map[*followed]struct{} // those whose state may have changed since the last request
 	delayed    map[*followed]struct{} // those that wait after an error
-	startsSeen time.Time              // when the log start offsets of all partitions were looked at
-	logsFailed int64                  // log.Manager.Failures when the logs of all partitions were looked at
+	startsSeen time.Time              // when noticeLogStarts last checked all partitions
+	logsFailed int64                  // log.Manager.Failures when noticeFailures last checked all partitions
 	failures   int                    // of the connection, in a row
-	byNames    bool                   // the leader does not know requests that name topics by id
+	byNames    bool                   // the leader does not support topic ids in Fetch
 }
 
 // followed is a partition that a fetcher copies.
 type followed struct {
 	*Partition
 	leaderEpoch int32
-	logStart    int64     // as the leader was last told
-	puzzled     int       // how often in a row the leader has refused an offset that is inside its log
-	noEpochs    bool      // the leader keeps no leader epochs of the partition's records
-	compared    int64     // the log is compared with the leader's, and is equal up to this offset; -1 if it is not compared, see compare.go
-	fenced      bool      // the leader has a newer epoch; wait for the controller's command
-	failures    int       // in a row
-	notBefore   time.Time // after an error
+	logStart    int64 // the log start offset last sent to the leader
+	puzzled     int   // how often in a row the leader has refused an offset that is inside its log
+	noEpochs    bool  // the leader keeps no leader epochs of the partition's records
+	// compared is the offset up to which the log is known to match the leader's, or -1 if no comparison is in progress.
+	// See compare.go.
+	compared  int64
+	fenced    bool      // the leader has a newer epoch; wait for the controller's command
+	failures  int       // in a row
+	notBefore time.Time // after an error
 }
 
 func newFetcher(m *Manager, source int32) *fetcher {
@@ -84,18 +86,19 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// next returns the request to send now. If there is none, until is when to look again; zero means after the next change.
+// next returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
+// to wait for the next change.
 func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	f.takeChanges()
 	f.awaitSynced()
 	return f.request(now)
 }
 
-// syncPatience is how long a fetcher waits for the disk before it goes on without the partitions that wait.
+// syncPatience is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
 const syncPatience = 500 * time.Millisecond
 
-// awaitSynced waits until what was appended to durable topics is on the disk. The next request tells the leader that it
-// is here, and the leader then acknowledges it.
+// awaitSynced waits until the records appended to durable topics are on the disk. This must happen before the next fetch,
+// because its offsets tell the leader that this replica has the records, and the leader then acknowledges them.
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
@@ -105,7 +108,7 @@ func (f *fetcher) awaitSynced() {
 			continue
 		}
 		if synced == nil {
-			synced = make(chan struct{}, len(f.touched)) // late calls find room too
+			synced = make(chan struct{}, len(f.touched)) // buffered, so callbacks do not block after the timeout
 		}
 		left++
 		l.WaitDurable(l.LogEndOffset(), func(error) { synced <- struct{}{} })
@@ -124,7 +127,7 @@ func (f *fetcher) awaitSynced() {
 	}
 }
 
-// mustSyncFirst reports whether a log has records of which the leader may hear only when they are on the disk.
+// mustSyncFirst reports whether a log has records that must be synced before a fetch may report them to the leader.
 func mustSyncFirst(l *log.Log) bool {
 	return l.Config().Durable == log.DurableOn && l.DurableOffset() < l.LogEndOffset()
 }
@@ -139,8 +142,8 @@ func (f *fetcher) failed(err error) (until time.Time) {
 	return f.manager.opts.Now().Add(f.backoff(f.failures))
 }
 
-// backoff returns how long to wait after a number of failures in a row. It begins with a few milliseconds, because most
-// errors come from a change that one broker has heard of before the other.
+// backoff returns how long to wait after the given number of consecutive failures. It starts at a few milliseconds,
+// because most errors only mean that one broker learned of a metadata change before the other.
 func (f *fetcher) backoff(failures int) time.Duration {
 	return min(10*time.Millisecond<<min(failures-1, 10), f.manager.opts.FetchBackoff)
 }
@@ -149,7 +152,7 @@ func (f *fetcher) backoff(failures int) time.Duration {
 // so on.
 func isReported(failures int) bool { return failures&(failures-1) == 0 }
 
-// pause waits until a time, or for ever if that is zero, or for a change.
+// pause blocks until the given time or until a change arrives. A zero time means no timeout.
 func (f *fetcher) pause(ctx context.Context, until time.Time) {
 	var timeout <-chan time.Time
 	if !until.IsZero() {
@@ -165,7 +168,7 @@ func (f *fetcher) pause(ctx context.Context, until time.Time) {
 }
 
 func (f *fetcher) disconnect() {
-	f.byNames = false // it may come back as a newer version
+	f.byNames = false // the leader may be upgraded before the next connection
 	if f.conn != nil {
 		f.conn.Close()
 		f.conn = nil
@@ -187,8 +190,8 @@ func (f *fetcher) beginSession() {
 	}
 }
 
-// takeChanges takes over which partitions to follow, in which leader epochs, from the controller's commands since the
-// last call.
+// takeChanges applies the changes that the controller's commands have queued since the last call: which partitions to
+// follow, and in which leader epochs.
 func (f *fetcher) takeChanges() {
 	f.mu.Lock()
 	changes := f.changes
@@ -216,7 +219,7 @@ func (f *fetcher) takeChanges() {
 	}
 }
 
-// request is next without taking over the controller's changes.
+// request builds the next request. Its results are as for next, but it does not apply the controller's changes.
 func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	if f.session.isNew() {
 		f.beginSession()
@@ -237,7 +240,7 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 	for p := range f.touched {
 		key := f.session.keyOf(p.Partition)
 		if f.byKey[key] != p {
-			continue // another replica of that name has taken its place
+			continue // another Partition with the same key has replaced it
 		}
 		states[key] = f.stateOf(p, now)
 		if _, waits := f.delayed[p]; waits && (until.IsZero() || p.notBefore.Before(until)) {
@@ -279,11 +282,11 @@ func (f *fetcher) noticeLogStarts(now time.Time) {
 	}
 }
 
-// throttledPause is how often a partition that waits for its throttle looks whether that has been changed.
+// throttledPause is how often a throttled partition checks whether its throttle has changed.
 const throttledPause = time.Second
 
-// noticeFailures makes partitions whose logs have failed leave the session with the next request. The leader takes every
-// replica in the session for one that works, and would let it join the ISR.
+// noticeFailures removes partitions whose logs have failed from the session with the next request. The leader assumes that
+// every replica in the session is healthy, and would let it join the ISR.
 func (f *fetcher) noticeFailures() {
 	failures := f.manager.opts.Logs.Failures()
 	if failures == f.logsFailed {
@@ -304,7 +307,7 @@ func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
 		s.isNotFetched = true
 		return s
 	}
-	// If the log has failed, the partition may still get another one: it may be moving to another directory.
+	// Delay the partition instead of dropping it. Even a failed log may be replaced, by a move to another directory.
 	if l.Err() != nil || mustSyncFirst(l) {
 		p.notBefore = now.Add(f.manager.opts.FetchBackoff)
 		f.delayed[p] = struct{}{}
@@ -320,7 +323,7 @@ func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
 		}
 	}
 	s.leaderEpoch = p.leaderEpoch
-	s.maxBytes = int32(min(int64(f.manager.opts.FetchPartitionMaxBytes), l.Config().SegmentSize)) // more is not appended at once
+	s.maxBytes = int32(min(int64(f.manager.opts.FetchPartitionMaxBytes), l.Config().SegmentSize)) // the log rejects larger appends
 	s.offset, s.lastEpoch, s.logStart = l.LogEndOffset(), l.LatestEpoch(), l.LogStartOffset()
 	p.logStart = s.logStart
 	if p.noEpochs {
@@ -363,7 +366,7 @@ func (f *fetcher) connect(ctx context.Context) error {
 func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) error {
 	f.failures = 0
 	if f.byNames && f.session.usesIDs {
-		f.session.answered(response) // it has names where the session has ids
+		f.session.answered(response) // discard the response: it has topic names, but the session uses ids
 		f.beginSession()
 		return nil
 	}
@@ -422,7 +425,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 	case err == nil:
 		p.failures = 0
 	case errors.Is(err, log.ErrStaleLeaderEpoch):
-		p.fenced = true // a newer command has begun another leader epoch; it is among the changes
+		p.fenced = true // a newer command began another leader epoch; takeChanges will apply it
 	default:
 		f.session.refused(f.session.keyOf(p.Partition))
 		p.failures++
@@ -436,9 +439,9 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 	return nil
 }
 
-// findOffset continues a follower whose offset is outside the leader's log. If the follower has more records than the
-// leader, after an unclean election, it truncates its log. If the leader has deleted the next records, the follower
-// begins anew at the leader's log start offset.
+// findOffset handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,
+// it truncates its log. If the leader has already deleted the records that the follower needs next, the follower restarts
+// its log at the leader's log start offset.
 func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr error) {
 	l, err := p.Log()
 	if err != nil {
@@ -474,7 +477,7 @@ func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr err
 // high watermark on.
 func (f *fetcher) doWithoutEpochs(p *followed) error {
 	if p.puzzled++; p.puzzled < 3 || p.noEpochs {
-		return nil // its log may have grown since it refused
+		return nil // retry first: the leader's log may have grown since the error
 	}
 	p.noEpochs = true
 	if l, err := p.Log(); err == nil && l.HighWatermark() < l.LogEndOffset() {

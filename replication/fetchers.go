@@ -7,17 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// LeaderConnection is a connection to a broker that leads partitions followed here. One
-// request is sent at a time. The version of a request is set; a client may lower it as far
-// as the request can still be expressed. The records that Fetch returns are valid until its next call.
+// LeaderConnection is a connection to a broker that leads partitions which this broker follows. One request is sent at a
+// time. The caller sets the version of each request. An implementation may lower it, as long as the lower version can
+// still express the request. The records that Fetch returns are valid until the next call of Fetch.
 type LeaderConnection interface {
 	Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg.FetchResponse, error)
 	ListOffsets(ctx context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error)
 	Close() error
 }
 
-// fetchers follow the leaders of the partitions hosted here: one goroutine for each broker
-// that leads some.
+// fetchers replicates the partitions that this broker follows. It runs one goroutine for each leader broker.
 type fetchers struct {
 	manager *Manager
 	ctx     context.Context // ends all fetchers
@@ -32,8 +31,8 @@ func newFetchers(ctx context.Context, m *Manager) *fetchers {
 	return &fetchers{manager: m, ctx: ctx, byBroker: map[int32]*fetcher{}, following: map[*Partition]*fetcher{}}
 }
 
-// follow has a partition fetched from the leader that its role names. It ends the fetching if there is no leader, if this
-// broker leads, or if the partition has no log here.
+// follow assigns a partition to the fetcher for its current leader. It stops fetching the partition if there is no leader,
+// if this broker is the leader, or if the partition has no log here.
 func (fs *fetchers) follow(p *Partition) {
 	role := p.Role()
 	fs.mu.Lock()

@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// appendFetched appends what the leader of leaderEpoch answered, with its bytes unchanged,
-// and follows its high watermark and log start offset.
+// appendFetched appends the batches from a fetch response of the leader in leaderEpoch, without changing them. It also
+// advances the high watermark and the log start offset towards the leader's.
 func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseTopicPartition) error {
 	p.gate.RLock()
 	defer p.gate.RUnlock()
@@ -63,8 +63,8 @@ func (p *Partition) changeFollowed(change func(*log.Log) error) error {
 	return change(l)
 }
 
-// truncateDiverging removes the records that the leader of leaderEpoch does not have. The leader has answered that its
-// own log has epoch up to endOffset.
+// truncateDiverging removes the records that the leader in leaderEpoch does not have. epoch and endOffset are from the
+// leader's response: in its log, epoch ends at endOffset.
 func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64) error {
 	return p.changeFollowed(func(l *log.Log) error {
 		to := l.DivergingOffset(epoch, endOffset)

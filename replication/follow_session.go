@@ -41,8 +41,8 @@ type fetchState struct {
 	isNotFetched bool // the partition is to leave the session
 }
 
-// The versions of Fetch that followers send: the first with a replica state is 15, the last
-// that names topics is 12.
+// The Fetch versions that followers send. Version 12 is the last that identifies topics by name. The replica state field
+// needs version 15 or later.
 const (
 	fetchVersion        = 17
 	fetchVersionByNames = 12
@@ -101,8 +101,8 @@ func (s *followSession) request(states map[followKey]fetchState) *kmsg.FetchRequ
 	return r
 }
 
-// refused makes the next fetch of a partition name it, even if its state is the same. The leader may have skipped the
-// partition since the error.
+// refused makes the next fetch include a partition that got an error, even if its state has not changed. Otherwise the
+// leader might keep skipping the partition.
 func (s *followSession) refused(key followKey) {
 	if state, ok := s.known[key]; ok {
 		state.offset = -1

@@ -6,9 +6,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// PrepareHandOver prepares a clean stop that loses nothing, not even records acknowledged with acks=1. The partitions
-// that this broker leads accept no more records in this leader epoch. PrepareHandOver returns when their in-sync
-// followers have everything. If ctx ends first, it returns the partitions whose followers do not.
+// PrepareHandOver prepares for a clean shutdown that loses no records, not even those acknowledged with acks=1. The
+// partitions that this broker leads stop accepting records for the rest of their leader epoch. PrepareHandOver returns
+// when their in-sync followers have caught up. If ctx ends first, it returns the partitions whose followers are still
+// behind.
 func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicPartition) {
 	type result struct {
 		p   *Partition
@@ -40,8 +41,8 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 	return nil
 }
 
-// stopAppends refuses appends until another leader epoch begins, and calls done when every
-// in-sync replica has what there is.
+// stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole
+// log.
 func (p *Partition) stopAppends(done func(error)) {
 	p.gate.Lock()
 	p.handsOver.Store(true)

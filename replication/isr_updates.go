@@ -19,16 +19,16 @@ type Controller interface {
 	AlterPartition(ctx context.Context, c metadata.AlterPartition) ([]metadata.AlterPartitionResult, error)
 }
 
-// isrUpdates asks the controller for the ISR changes that this broker's leaders propose. One request is in flight at a
-// time; proposals that come during it go with the next.
+// isrUpdates sends the controller the ISR changes proposed for partitions that this broker leads. Only one request is in
+// flight at a time. Proposals made during a request are sent with the next one.
 type isrUpdates struct {
 	manager *Manager
-	wake    chan struct{} // holds one token while there is something to ask for
+	wake    chan struct{} // holds one token while proposals are pending
 
 	mu      sync.Mutex
 	pending map[*Partition]isrUpdate // bounded by the partitions that are led here
 
-	shrinks, expands atomic.Int64 // made
+	shrinks, expands atomic.Int64 // ISR changes that the controller has accepted
 }
 
 // ISRChanges returns how often the leaders of this broker have made ISRs smaller and larger.
@@ -55,13 +55,13 @@ func (u *isrUpdates) request(p *Partition, leaderEpoch int32, wish *proposal) {
 	}
 }
 
-// How long to wait before asking the controller again after it gave no answer, and how long it has for an answer.
+// The backoff before a failed request to the controller is retried, and the timeout of each request.
 const (
 	isrRetryBackoff   = 50 * time.Millisecond
 	isrRequestTimeout = 10 * time.Second
 )
 
-// run asks until ctx ends.
+// run sends proposals to the controller until ctx ends.
 func (u *isrUpdates) run(ctx context.Context) {
 	for {
 		select {
@@ -79,7 +79,7 @@ func (u *isrUpdates) run(ctx context.Context) {
 	}
 }
 
-// ask sends what is pending. It reports false if something must be sent again, or later.
+// ask sends the pending proposals. It returns false if any proposal must be retried or has been postponed.
 func (u *isrUpdates) ask(ctx context.Context) (done bool) {
 	r, waits := u.next()
 	if r == nil {
@@ -98,12 +98,12 @@ type ISRRequest struct {
 	pending map[*Partition]isrUpdate
 }
 
-// next returns what to ask for now, or nil if there is nothing. It reports whether a proposal has to wait.
+// next returns the request to send now, or nil if there is none. waits reports whether a proposal was postponed.
 //
-// A leader whose log has failed asks for nothing: one of its followers has to replace it, and they cannot fetch until
-// then. Its proposal is kept, because the log may be back in service before there is another leader. The leader makes no
-// other proposal until this one is answered. It cannot drop this one either, because the controller may have accepted it
-// although no answer came.
+// The proposal of a leader whose log has failed is postponed: one of its followers has to replace it, and they cannot
+// fetch until then. The proposal is kept, because the log may return to service before there is a new leader, and the
+// leader makes no other proposal until this one is answered. Nor can the leader drop it, because the controller may have
+// accepted it even though no response arrived.
 func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
@@ -177,7 +177,7 @@ func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error
 	return done
 }
 
-// again queues updates again, except where a newer one for the same partition is queued.
+// again requeues the updates of the given partitions, except where a newer update is already queued.
 func (u *isrUpdates) again(updates map[*Partition]isrUpdate, partitions ...*Partition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -196,7 +196,7 @@ func (p *Partition) wishes(u isrUpdate) bool {
 		p.leader.partitionEpoch == u.proposal.partitionEpoch
 }
 
-// isMade reports whether the controller has put the update in force.
+// isMade reports whether the controller has applied the update.
 func (u *isrUpdate) isMade(r metadata.AlterPartitionResult) bool {
 	return r.Err == nil && r.State != nil && r.State.PartitionEpoch > u.proposal.partitionEpoch
 }
@@ -225,14 +225,14 @@ func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bo
 	case code == protocol.ErrNotController, code == protocol.ErrRequestTimedOut, code == protocol.ErrUnknownServerError:
 		return false
 	default:
-		// The controller knows of a newer state, which comes as a command. Until then both ISRs
-		// count: the change may have been made.
+		// The controller has a newer partition state, which will arrive as a command. Until then the high watermark waits
+		// for the members of both the old and the proposed ISR, because the change may have been applied.
 		logger.Info("the controller has another state of the partition", "err", r.Err)
 	}
 	return true
 }
 
-// adoptISR puts the state from the controller's answer in force.
+// adoptISR applies the partition state from the controller's response.
 func (p *Partition) adoptISR(state *metadata.Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,7 +26,7 @@ type leader struct {
 	isr            []int32 // as the controller has it
 	proposed       []int32 // the ISR that the controller was asked for; nil if none is on its way
 	minInSync      int
-	proposeFrom    time.Time // no new proposal before: the controller refused the last one
+	proposeFrom    time.Time // after a rejection, no new proposal is made before this time
 
 	logEnd        int64
 	highWatermark int64
@@ -40,14 +40,14 @@ type follower struct {
 	proven        int64 // -1 until its first fetch, and again when it has left the ISR
 	logStart      int64
 	fetched       time.Time // when its newest fetch came
-	logEndAtFetch int64     // of the leader, then
+	logEndAtFetch int64     // the leader's log end offset at that fetch
 	caughtUp      time.Time // the newest moment at which it is known to have had everything
 	hungUp        time.Time // when it closed its connection; zero if it has fetched since
-	left          time.Time // when it left the ISR; earlier requests prove nothing any more, though they may still wait here
+	left          time.Time // when it left the ISR; fetches that arrived earlier are ignored, even if still waiting
 }
 
-// event is something that happened to a partition. kind decides which of the other fields are used; now is used with
-// every kind.
+// event is something that happened to a partition. The kind field determines which other fields are used, as noted on each
+// field. The now field is used by every kind.
 type event struct {
 	kind eventKind
 	now  time.Time
@@ -147,9 +147,9 @@ func (l *leader) isSettled() bool {
 	return true
 }
 
-// awaited returns the followers that need only one more fetch to join the ISR. A follower that has everything no longer
-// names the partition in its fetches. When it last did, it may not have been eligible, or another change of the ISR may
-// have been on its way.
+// awaited returns the followers that need only one more fetch to join the ISR. They must be prompted, because a follower
+// that has caught up no longer lists the partition in its fetches. At its last fetch it may have been ineligible, or
+// another ISR change may have been in flight.
 func (l *leader) awaited(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
@@ -178,13 +178,14 @@ func (f *follower) noteFetch(e *event) {
 	case e.offset >= e.logEnd:
 		f.caughtUp = e.now
 	case e.offset >= f.logEndAtFetch && f.fetched.After(f.caughtUp):
-		f.caughtUp = f.fetched // it has by now what the leader had then
+		f.caughtUp = f.fetched // it now has everything the leader had at its previous fetch
 	}
 	f.epoch, f.proven, f.logStart = e.brokerEpoch, e.offset, e.logStart
 	f.fetched, f.logEndAtFetch, f.hungUp = e.now, e.logEnd, time.Time{}
 }
 
-// hasKeptUp reports whether the follower has everything, or had it within the last maxLag and is not gone.
+// hasKeptUp reports whether the follower has the whole log, or was caught up within the last maxLag and still seems to be
+// running (see isGone).
 func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
 	return f.proven == l.logEnd || now.Sub(f.caughtUp) <= l.maxLag && !l.isGone(f, now)
 }
@@ -281,8 +282,8 @@ func (l *leader) propose(isr []int32) *proposal {
 
 func (l *leader) setMinInSync(n int) { l.minInSync = min(n, len(l.followers)+1) }
 
-// decided takes over the controller's state, unless it is known already or older. It drops a proposal that is based on an
-// older state, because the controller refuses that.
+// decided applies the controller's partition state, unless that state is not newer than the current one. It drops any
+// pending proposal, because the controller rejects proposals based on an older state.
 func (l *leader) decided(e *event) {
 	if e.partitionEpoch <= l.partitionEpoch {
 		return
@@ -305,7 +306,7 @@ func (l *leader) decided(e *event) {
 		}
 		f := follower{broker: broker, epoch: -1, proven: -1, logStart: -1}
 		if slices.Contains(e.isr, broker) {
-			f.caughtUp = e.now // it has maxLag to show that it is there
+			f.caughtUp = e.now // an ISR member gets maxLag to send its first fetch
 		}
 		followers = append(followers, f)
 	}

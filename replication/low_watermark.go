@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// LowWatermark returns the smallest log start offset of the replicas on live brokers, as far as this
-// broker knows, which must lead the partition: what is below is deleted on all of them.
+// LowWatermark returns the smallest log start offset among the replicas on live brokers, as far as this broker knows.
+// Records below it are deleted on all of them. This broker must be the partition's leader.
 func (p *Partition) LowWatermark() (int64, error) {
 	l, _, err := p.Leader(-1)
 	if err != nil {
@@ -17,7 +17,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	if p.leader == nil {
-		return low, nil // the role has changed since, and watchers are woken for that
+		return low, nil // the role has just changed, which wakes the watchers again
 	}
 	for i := range p.leader.followers {
 		if f := &p.leader.followers[i]; f.logStart < low && p.manager.opts.IsAlive(f.broker) {
@@ -27,8 +27,8 @@ func (p *Partition) LowWatermark() (int64, error) {
 	return low, nil
 }
 
-// WatchLowWatermark has wake called, with no lock held, when the low watermark may have moved, or this
-// broker may not lead the partition any more. wake must not block. stop ends that.
+// WatchLowWatermark registers wake to be called whenever the low watermark may have moved or this broker may have lost the
+// leadership. wake is called with no lock held and must not block. Calling stop unregisters it.
 func (p *Partition) WatchLowWatermark(wake func()) (stop func()) {
 	w := &lowWatermarkWatcher{wake}
 	p.lowWatermark.change(func(all []*lowWatermarkWatcher) []*lowWatermarkWatcher { return append(all, w) })

@@ -24,7 +24,7 @@ type Options struct {
 	// Controller is asked for changes of ISRs. It is required where partitions have more than
 	// one replica.
 	Controller Controller
-	// BrokerEpoch returns the epoch of this broker's registration; -1.
+	// BrokerEpoch returns the epoch of this broker's registration. The default returns -1.
 	BrokerEpoch func() int64
 	// IsEligible reports whether a broker may be in an ISR: its present registration has this epoch, and it is neither
 	// fenced nor shutting down. By default every broker is eligible.
@@ -37,15 +37,15 @@ type Options struct {
 	// Connect opens a connection to a broker whose partitions are followed. Without it nothing
 	// is followed.
 	Connect func(ctx context.Context, broker int32) (LeaderConnection, error)
-	// What followers ask for: replica.fetch.response.max.bytes, 10 MiB; replica.fetch.max.bytes,
-	// 1 MiB; replica.fetch.min.bytes, 1; replica.fetch.wait.max.ms, 500 ms.
+	// The limits of a follower's fetch, in field order, with their defaults: replica.fetch.response.max.bytes (10 MiB),
+	// replica.fetch.max.bytes (1 MiB), replica.fetch.min.bytes (1) and replica.fetch.wait.max.ms (500 ms).
 	FetchMaxBytes          int32
 	FetchPartitionMaxBytes int32
 	FetchMinBytes          int32
 	FetchMaxWait           time.Duration
 	// FetchBackoff is the longest wait after an error: replica.fetch.backoff.ms, 1 s.
 	FetchBackoff time.Duration
-	// Throttle bounds what is copied of chosen partitions; nil bounds nothing.
+	// Throttle limits the replication rate of selected partitions. Nil means no limit.
 	Throttle Throttle
 
 	// NoBackground starts no goroutines: a simulation calls the methods in steps.go instead.
@@ -53,11 +53,11 @@ type Options struct {
 	Now          func() time.Time // time.Now
 }
 
-// Throttle bounds how fast followers copy what they lack.
+// Throttle limits how fast followers catch up.
 type Throttle interface {
-	// Wait returns how long a partition that is behind is not to be copied.
+	// Wait returns how long replication of a lagging partition must pause.
 	Wait(p protocol.TopicPartition, now time.Time) time.Duration
-	// Record notes that so many bytes of a partition were copied.
+	// Record counts bytes that were replicated for a partition.
 	Record(p protocol.TopicPartition, bytes int64, now time.Time)
 }
 
@@ -95,27 +95,27 @@ type Manager struct {
 	wg       sync.WaitGroup
 
 	applying        sync.Mutex // one Apply or Configure at a time; before mu
-	controllerEpoch int32      // of the newest command; guarded by applying, as is the rest
+	controllerEpoch int32      // of the newest command; this field and the next two are guarded by applying
 	settingsOf      func(topic string) TopicSettings
-	unready         map[*Partition]bool // those that startUnready starts; true if the replica was in sync before
+	unready         map[*Partition]bool // partitions for startUnready to retry; true if the replica was in sync before
 
-	started atomic.Int64 // by startUnready
+	started atomic.Int64 // number of partitions that startUnready has started
 
-	mu     sync.RWMutex // guards the maps, not what they lead to; held for moments only
+	mu     sync.RWMutex // guards the maps but not the partitions in them; held only briefly
 	topics map[string]*hostedTopic
 	byID   map[protocol.UUID]*hostedTopic // topics that have an id
 }
 
-// hostedTopic is the partitions of one topic that are here, by number, nil where one is
-// not. partitions is replaced, not changed.
+// hostedTopic holds the partitions of one topic that this broker hosts. The partitions slice is indexed by partition
+// number and has nil for those not hosted here. It is replaced, never modified in place.
 type hostedTopic struct {
 	name       string
 	id         protocol.UUID // zero if the topic has none
 	partitions []*Partition
-	traffic    Traffic // since the broker has a partition of the topic
+	traffic    Traffic // counted since the broker first hosted a partition of the topic
 }
 
-// NewManager returns a manager without partitions; Apply brings them. Close ends it.
+// NewManager returns a manager without partitions. Apply adds them, and Close stops the manager.
 func NewManager(opts Options) *Manager {
 	opts.setDefaults()
 	m := &Manager{opts: opts, topics: map[string]*hostedTopic{}, byID: map[protocol.UUID]*hostedTopic{}, unready: map[*Partition]bool{}}
@@ -131,8 +131,7 @@ func NewManager(opts Options) *Manager {
 	return m
 }
 
-// tick lets the leaders of this broker notice that time has passed: followers that stay
-// behind leave the ISR.
+// tick calls RunTick periodically, so that lagging followers are removed from the ISR.
 func (m *Manager) tick(ctx context.Context) {
 	ticker := time.NewTicker(min(time.Second, m.opts.ReplicaLagMax/4))
 	defer ticker.Stop()
@@ -233,11 +232,11 @@ func (m *Manager) Failed() iter.Seq[*Partition] {
 // Recoveries returns how often a replica has come back into service after a failure, since the manager was made.
 func (m *Manager) Recoveries() int64 { return m.opts.Logs.Recoveries() + m.started.Load() }
 
-// Apply carries out commands in their order. Commands for partitions of one topic should
-// stand together: they are published together. settingsOf returns the settings of a topic
-// that has a replica here. When Apply returns, what the commands promise to clients is served.
+// Apply executes commands in order. Commands for the partitions of one topic should be adjacent, so that they become
+// visible together. settingsOf returns the settings of a topic that has a replica here. When Apply returns, clients are
+// served according to the new roles.
 //
-// The errors stand in the order of the commands; the result is nil if there are none.
+// The result has one entry per command, in the same order. It is nil if all commands succeeded.
 func (m *Manager) Apply(commands []Command, settingsOf func(topic string) TopicSettings) []error {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -259,8 +258,7 @@ func (m *Manager) Apply(commands []Command, settingsOf func(topic string) TopicS
 	return errs
 }
 
-// applyToTopic carries out commands for partitions of one topic. It returns the errors by
-// the command's place.
+// applyToTopic executes commands for the partitions of one topic. It returns the errors keyed by command index.
 func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string) TopicSettings) map[int]error {
 	var errs map[int]error
 	fail := func(i int, err error) {
@@ -272,7 +270,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 	topic := m.hosted(&commands[0])
 	var settings *TopicSettings
 	partitions := append([]*Partition(nil), topic.partitions...)
-	var stopped []int // places of commands that stop a partition
+	var stopped []int // indexes of the commands that stop a partition
 	for i := range commands {
 		c := &commands[i]
 		if c.Partition < 0 {
@@ -332,9 +330,9 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 	return errs
 }
 
-// hosted returns the topic of a command, a new one if no partition of it is here. A topic
-// of the same name and another id is closed when the new one gets its first replica: its
-// deletion was missed, or it had no id before.
+// hosted returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
+// the same name but another id is hosted, its partitions are closed when the new topic gets its first replica. That
+// happens if this broker missed the topic's deletion, or if the topic had no id before.
 func (m *Manager) hosted(c *Command) *hostedTopic {
 	m.mu.Lock()
 	t := m.byID[c.TopicID]
@@ -385,7 +383,7 @@ func (m *Manager) publish(t *hostedTopic, partitions []*Partition) {
 	}
 }
 
-// stop ends a partition that lookups do not find any more.
+// stop shuts down a partition that has already been removed from the lookup maps.
 func (m *Manager) stop(p *Partition, c *Command) {
 	reason := protocol.ErrNotLeaderOrFollower
 	if c.TopicDeleted {
@@ -401,8 +399,8 @@ func (m *Manager) stop(p *Partition, c *Command) {
 	}
 }
 
-// deleteUnhosted deletes the log of a partition that is not served, for a command that says
-// so: the broker may have been down when the topic was deleted.
+// deleteUnhosted handles StopAndDelete for a partition that is not being served but may still have a log. That happens if
+// the broker was down when the topic was deleted.
 func (m *Manager) deleteUnhosted(c *Command) error {
 	l := m.opts.Logs.Get(c.TopicPartition)
 	if c.Action != StopAndDelete || l == nil || l.TopicID() != c.TopicID && !c.TopicID.IsZero() {
@@ -411,8 +409,8 @@ func (m *Manager) deleteUnhosted(c *Command) error {
 	return m.opts.Logs.Delete(c.TopicPartition)
 }
 
-// create opens the log of a partition that is new here. A failure leaves a partition that
-// answers with it.
+// create opens the log of a partition that is new on this broker. If that fails, it still returns a Partition, which
+// answers every request with the error.
 func (m *Manager) create(c *Command, cfg *log.Config, traffic *Traffic) *Partition {
 	p := &Partition{TopicPartition: c.TopicPartition, TopicID: c.TopicID, brokerID: m.opts.BrokerID, manager: m, Traffic: traffic}
 	p.role.Store(&Role{Leader: noLeader, LeaderEpoch: -1, PartitionEpoch: -1})

@@ -36,13 +36,13 @@ type Partition struct {
 
 	lowWatermark lowWatermarkWatchers
 
-	// Traffic counts for the whole topic: all its partitions here share it. If each had its own, the sum would go back
-	// when a partition leaves the broker.
+	// Traffic holds the counters of the whole topic, shared by all its partitions on this broker. With per-partition
+	// counters, the topic's total would decrease when a partition leaves the broker.
 	Traffic *Traffic
 
 	mu sync.Mutex // serializes role changes
 
-	gate      sync.RWMutex // held shared by appends, alone while another log takes the log's place
+	gate      sync.RWMutex // read-locked by appends, write-locked while the log is being replaced
 	handsOver atomic.Bool  // appends are refused until another leader epoch begins; set with gate held
 
 	leaderMu  sync.Mutex
@@ -53,7 +53,7 @@ type Partition struct {
 // Traffic counts what clients wrote to a topic here and read from it. The counters only grow.
 type Traffic struct {
 	MessagesIn atomic.Int64 // records appended here as the leader
-	BytesIn    atomic.Int64 // of them
+	BytesIn    atomic.Int64 // size of those records
 	BytesOut   atomic.Int64 // of records fetched; the handler of a fetch adds to it
 
 	// The handlers of requests count these.
@@ -89,8 +89,8 @@ func (r *Role) Assigned() int {
 // IsUnderReplicated reports whether fewer replicas are in sync than assigned.
 func (r *Role) IsUnderReplicated() bool { return len(r.ISR) < r.Assigned() }
 
-// IsOf reports whether the partition belongs to the topic with an id, and not to another topic that has, or had, the same
-// name. A partition whose topic has no id belongs to any: it has been found by name.
+// IsOf reports whether the partition belongs to the topic with the given id, and not to an earlier or later topic with the
+// same name. A partition without a topic id matches any id, because it can only be identified by name.
 func (p *Partition) IsOf(topicID protocol.UUID) bool {
 	return p.TopicID == topicID || p.TopicID.IsZero()
 }
@@ -144,7 +144,7 @@ func (p *Partition) Leader(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	return l, role, err
 }
 
-// Replica is Leader for requests that a follower can serve too: consumers may read from one (KIP-392).
+// Replica is like Leader, but also succeeds on a follower. Consumers may fetch from followers (KIP-392).
 func (p *Partition) Replica(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	role := p.role.Load()
 	err := role.checkEpoch(currentLeaderEpoch)
@@ -170,17 +170,16 @@ func (r *Role) checkEpoch(currentLeaderEpoch int32) error {
 	return nil
 }
 
-// IsCaughtUp reports whether the high watermark has reached the start of the leader epoch. Until
-// then a new leader does not know all that is committed: it cannot tell where the partition
-// ends for consumers.
+// IsCaughtUp reports whether the high watermark has reached the start of the leader epoch. Until then a new leader does
+// not know how much is committed, so it cannot give consumers the partition's end offset.
 func (p *Partition) IsCaughtUp() bool {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	return p.leader == nil || p.leader.highWatermark >= p.leader.epochStart
 }
 
-// NearestReplica returns the in-sync follower that a consumer should read offset from, of
-// those that isNear accepts: the one that has most. It returns -1 if there is none.
+// NearestReplica returns the follower from which a consumer should read offset. Among the in-sync followers that have the
+// offset and that isNear accepts, it picks the one with the longest log. It returns -1 if there is none.
 func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool) int32 {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
@@ -201,8 +200,8 @@ func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool)
 	return best.broker
 }
 
-// Append writes records as the leader. requiredAcks is the producer's: with -1 there
-// must be min.insync.replicas in sync before anything is written.
+// Append writes records as the leader. requiredAcks is the producer's acks setting. If it is -1, nothing is written unless
+// at least min.insync.replicas replicas are in sync.
 func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
 	info, err := p.append(records, requiredAcks, opts)
 	if err == nil && !info.Duplicate {
@@ -228,8 +227,8 @@ func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOp
 	return l.Append(records, opts)
 }
 
-// AppendGroup is Append for each of a group, one after the other, at less cost; see
-// [log.Log.AppendGroup]. The leader epochs of the options are set here.
+// AppendGroup has the same effect as calling Append for each element of group, but is cheaper. See [log.Log.AppendGroup].
+// It sets the leader epoch in each element's options.
 func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 	if err := p.appendGroup(group, requiredAcks); err != nil {
 		for i := range group {
@@ -317,7 +316,7 @@ type FollowerFetch struct {
 func (p *Partition) NoteFetch(leaderEpoch int32, f FollowerFetch) error {
 	role := p.role.Load()
 	if f.Broker == p.brokerID || !slices.Contains(role.Replicas, f.Broker) {
-		return protocol.ErrUnknownLeaderEpoch // it may know of an assignment that we have yet to hear of
+		return protocol.ErrUnknownLeaderEpoch // the follower may know a newer assignment than this broker
 	}
 	now := p.manager.opts.Now()
 	if f.Received.IsZero() {
@@ -376,14 +375,14 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	var g growth
 	g[log.UpToLogEnd] = written
 	if moved {
-		g[log.UpToLogEnd] = wakeAll // followers hear of the high watermark at once
+		g[log.UpToLogEnd] = wakeAll // followers must learn the new high watermark immediately
 	}
 	readable := func(before, now int64, upTo log.UpTo) int64 {
 		switch {
 		case now <= before:
 			return 0
 		case e.kind == appended && before == e.offset && now == e.logEnd:
-			return written // by far the most frequent, where this broker is alone in sync
+			return written // fast path: the usual case if this is the only in-sync replica
 		}
 		return min(l.BytesFrom(before, upTo), wakeAll)
 	}
@@ -392,7 +391,7 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	p.waiters.grown(g)
 }
 
-// Wake has every request that waits for the partition look at it again.
+// Wake wakes every request that is waiting for the partition, so that it checks the partition again.
 func (p *Partition) Wake() { p.waiters.grown(growth{wakeAll, wakeAll, wakeAll}) }
 
 // Acknowledgement is the condition for telling a writer that its records are stored.
@@ -400,8 +399,9 @@ type Acknowledgement struct {
 	LeaderEpoch int32 // in which the records were appended
 	Offset      int64 // one past the last record
 	Replicated  bool  // on every in-sync replica: below the high watermark
-	Synced      bool  // on this broker's disk, also if the topic's settings do not demand it
-	// GaveUp may be nil. A writer that no longer waits sets it and then calls NoteGaveUp. Its done may never be called then.
+	Synced      bool  // on this broker's disk, even if the topic's settings do not require it
+	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
+	// callback may never be called.
 	GaveUp *atomic.Bool
 }
 
@@ -473,7 +473,8 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	// It may have moved before we were added, and another log may have taken the place of the one that was written to.
+	// The high watermark may have reached the offset before the writer was added. Load the log again, because it may have
+	// been replaced since the append.
 	if l := p.log.Load(); l != nil && l.HighWatermark() >= a.Offset {
 		p.committed.reached(a.LeaderEpoch, l.HighWatermark())
 	}
@@ -517,8 +518,8 @@ func (p *Partition) setRole(role *Role) error {
 	return nil
 }
 
-// syncAlone has the log synced when this broker stays behind as the only replica in sync. With barnabas.durable=auto,
-// records may have been acknowledged that are only in memory, because another replica had them too.
+// syncAlone starts a sync of the log when this broker becomes the only in-sync replica. With barnabas.durable=auto,
+// unsynced records may have been acknowledged because another replica had them too.
 func (p *Partition) syncAlone(before, now *Role) {
 	if before == nil || len(before.ISR) < 2 || len(now.ISR) != 1 || now.ISR[0] != p.brokerID {
 		return
@@ -565,7 +566,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 		return fmt.Errorf("begin leader epoch %d of %v: %w", role.LeaderEpoch, p.TopicPartition, err)
 	}
 	if leads {
-		p.tell(role.LeaderEpoch, event{kind: ticked}, 0) // a leader that is alone in sync has everything committed
+		p.tell(role.LeaderEpoch, event{kind: ticked}, 0) // advances the high watermark if this is the only in-sync replica
 	}
 	return nil
 }
@@ -596,9 +597,8 @@ func (p *Partition) close(reason error) {
 	p.Wake()
 }
 
-// Replace puts another log in the place of the partition's, for a move between data
-// directories. swap is called while no role can change and nothing is appended; it calls
-// taken with the new log, if there is one. Replace reports whether there was.
+// Replace replaces the partition's log, for a move between data directories. It calls swap while role changes and appends
+// are blocked. If swap has a new log, it passes that log to its taken argument. Replace reports whether it did.
 func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -608,7 +608,7 @@ func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced boo
 		p.leaderMu.Lock()
 		defer p.leaderMu.Unlock()
 		if before := p.log.Swap(l); before != nil {
-			l.RaiseHighWatermark(before.HighWatermark(), l.LeaderEpoch()) // a follower may have moved it since it was copied
+			l.RaiseHighWatermark(before.HighWatermark(), l.LeaderEpoch()) // a follower's fetch may have raised it since the copy
 		}
 		replaced = true
 	})

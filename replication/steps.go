@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The methods of this file, and RunTick, are what a manager's goroutines do, one step at a
-// time. A simulation of a cluster calls them for managers with NoBackground, in its own time. For one
-// broker only one of them may run at a time.
+// The methods in this file, and RunTick, perform the work of a manager's goroutines one step at a time. A cluster
+// simulation calls them, on its own schedule, for managers created with NoBackground. They must not be called concurrently
+// on the same manager.
 
 // NextISRRequest returns what to ask the controller for, or nil if there is nothing. The
 // answer goes to [ISRRequest.Answered].
@@ -31,8 +31,8 @@ func (m *Manager) Sources() []int32 {
 	return sources
 }
 
-// NextFetch returns the request to send to a source now. If there is none, until is when to look again; zero means after
-// the next change. An error means that there is no connection.
+// NextFetch returns the request to send to a source broker now. If there is none, until is the time at which to call
+// again, and a zero time means after the next change. An error means that the connection could not be opened.
 func (m *Manager) NextFetch(source int32) (r *kmsg.FetchRequest, until time.Time, err error) {
 	f := m.fetcherOf(source)
 	if r, until = f.next(m.opts.Now()); r == nil {

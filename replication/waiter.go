@@ -8,47 +8,48 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// Waiter waits until partitions have grown by some bytes together, up to a limit: followers
-// read to the log end, consumers to the high watermark or the last stable offset. It costs a struct and
-// one registration per partition: no goroutine, no timer.
+// Waiter waits until a set of partitions has a given number of new readable bytes in total. What is readable depends on
+// the reader: followers read up to the log end offset, consumers up to the high watermark or the last stable offset. A
+// Waiter costs one struct and one registration per partition, but no goroutine or timer.
 type Waiter struct {
 	upTo    log.UpTo
-	missing atomic.Int64 // bytes that have still to come
+	missing atomic.Int64 // bytes still needed before the waiter is woken
 	fired   atomic.Bool
 	wake    func()
 	places  []place
 }
 
-// place is a waiter's registration with one partition, in a ring through the partition's
-// list. The links are guarded by the partition's waiters.mu.
+// place is a waiter's registration with one partition: a node in the partition's doubly linked list of waiters. The links
+// are guarded by the partition's waiters.mu.
 type place struct {
 	waiter     *Waiter
 	partition  *Partition
 	next, prev *place
 }
 
-// Wait registers a waiter with partitions. From now on each of them reports its growth to the waiter. wake is called at
-// most once, with no lock held: when missing bytes have become readable up to the limit, when a partition's leadership
-// changes, for followers also when the high watermark has moved, or by Fire. It must not block.
+// Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock
+// held, and must not block. It is called when the number of bytes given by missing has become readable, when a partition's
+// leadership changes, or by Fire. For followers it is also called when the high watermark moves.
 //
-// After Wait the caller looks how much of what it waits for is there already, and calls Came, or Cancel if it is enough.
+// After Wait, the caller must check how many bytes are already available. It then calls Cancel if there are enough, and
+// otherwise passes the number to Came.
 func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *Waiter {
 	w := &Waiter{upTo: upTo, wake: wake, places: make([]place, len(partitions))}
 	w.missing.Store(max(missing, 1))
 	for i, p := range partitions {
 		w.places[i] = place{waiter: w, partition: p}
 	}
-	for i, p := range partitions { // from the first on it may be woken
+	for i, p := range partitions { // the waiter can be woken as soon as the first one is added
 		p.waiters.add(&w.places[i])
 	}
 	if w.fired.Load() {
-		w.leave() // places that were taken after it was woken
+		w.leave() // remove the registrations added after it was woken
 	}
 	return w
 }
 
-// Came reports that size bytes are there already. Bytes that are appended while the caller counts may count twice. That
-// wakes the waiter early, which is better than late.
+// Came counts size bytes that were already available when the waiter was registered. Bytes appended while the caller was
+// counting may be counted twice. That wakes the waiter too early, which is better than too late.
 func (w *Waiter) Came(size int64) {
 	if w.missing.Add(-size) <= 0 {
 		w.Fire()
@@ -62,8 +63,7 @@ func (w *Waiter) Fire() {
 	}
 }
 
-// Cancel takes the waiter out. It reports false when the waiter has been woken or
-// cancelled before.
+// Cancel unregisters the waiter. It returns false if the waiter has already been woken or cancelled.
 func (w *Waiter) Cancel() bool {
 	if !w.fired.CompareAndSwap(false, true) {
 		return false
@@ -115,7 +115,7 @@ func (l *waiterList) remove(p *place) {
 	l.count.Add(-1)
 }
 
-// growth is how many bytes have become readable, by the limit ([log.UpTo]) of the reader.
+// growth is the number of bytes that have become readable, indexed by the reader's limit ([log.UpTo]).
 type growth [3]int64
 
 // wakeAll is a growth that wakes every waiter.

@@ -36,7 +36,7 @@ func (f *fetch) addPartition(i int) *protocol.FetchResponsePartition {
 	return f.resp.AddPartition(p.key.partition)
 }
 
-// answer sends the results of the last look.
+// answer sends the response, with the results of the last read.
 func (f *fetch) answer() {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
@@ -50,8 +50,8 @@ func (f *fetch) answer() {
 	f.encode()
 }
 
-// answerPartitions puts the partitions into the answer and notes in the session what the client is told. It returns the
-// size of the records.
+// answerPartitions adds the partitions to the response and records in the session which offsets the client was sent. It
+// returns the total size of the records.
 func (f *fetch) answerPartitions() (bytes int64) {
 	if f.session != nil {
 		f.session.mu.Lock()
@@ -90,8 +90,8 @@ func (f *fetch) overQuota() bool {
 	return f.r.Throttle > 0
 }
 
-// answerNothingYet answers a fetch over its quota without partitions. The session keeps what the client has not been told
-// yet. A full fetch gets no session.
+// answerNothingYet sends a response without partitions to a fetch that exceeds its quota. The session is not updated, so a
+// later response still reports the changes. A full fetch gets no session.
 func (f *fetch) answerNothingYet() {
 	f.dropRegions()
 	switch {

@@ -19,8 +19,7 @@ const earlyFollowerHold = 100 * time.Millisecond
 // rackAwareSelector sends consumers to a replica in their own rack (KIP-392).
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// checkFollower refuses a fetch from a broker that is no replica of the partition, and one from an earlier registration of
-// a replica.
+// checkFollower rejects a fetch from a broker that is not a replica of the partition, or that has a stale broker epoch.
 func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *replication.Role) error {
 	if f.replicaID == role.Leader || !slices.Contains(role.Replicas, f.replicaID) {
 		if p.currentLeaderEpoch >= 0 {
@@ -34,7 +33,7 @@ func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *re
 	return nil
 }
 
-// isHeld reports whether a follower has to wait instead of getting the error.
+// isHeld reports whether a follower's fetch should wait instead of getting err. See earlyFollowerHold.
 func (f *fetch) isHeld(err error) bool {
 	if !f.replica || f.late.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
 		return false
@@ -102,14 +101,15 @@ func describeOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.HighWatermark(), l.LastStableOffset(), l.LogStartOffset()
 }
 
-// isHurried reports whether a follower's fetch has to be answered now; see hurriedWait.
+// isHurried reports whether a follower's fetch must stop waiting because this broker has just become a leader. See
+// hurriedWait.
 func (f *fetch) isHurried() bool {
 	now := time.Now()
 	return now.UnixNano() < f.h.hurryUntil.Load() && now.Sub(f.r.Received) >= hurriedWait
 }
 
-// createSession begins a session. A follower's session has a feed, which names the partitions with news: a broker follows
-// thousands of partitions, and most of them are quiet.
+// createSession creates a session. A follower's session gets a [replication.Feed], which tracks the partitions that have
+// changed, because a broker follows thousands of partitions and most of them are idle.
 func (f *fetch) createSession(usesIDs bool) {
 	var feed *replication.Feed
 	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Refused() {
@@ -127,7 +127,7 @@ func (f *fetch) createSession(usesIDs bool) {
 	}
 }
 
-// isFed reports whether the fetch reads only the partitions that the session's feed names.
+// isFed reports whether the session has a feed. If so, the fetch reads only the partitions that have changed.
 func (f *fetch) isFed() bool { return f.session != nil && f.session.feed != nil }
 
 // feed adds a partition to the session's feed. If this broker does not host the partition, feed adds it to
@@ -191,8 +191,8 @@ func (f *fetch) chooseForFollower() {
 	}
 	f.addHosted()
 	f.addChangedLocked()
-	// Rotate the list: partitions with news, such as those for which the last answer had no room, come before those that
-	// the request names.
+	// Rotate the list so that the changed partitions come before those listed in the request. The changed ones include
+	// partitions for which the last response had no room.
 	slices.Reverse(f.partitions[:named])
 	slices.Reverse(f.partitions[named:])
 	slices.Reverse(f.partitions)
@@ -218,8 +218,8 @@ func (f *fetch) addChangedLocked() {
 	}
 }
 
-// parkOnFeed parks the request until a partition of the session changes. Then the request looks again. parkOnFeed reports
-// false if a partition changed while it registered.
+// parkOnFeed parks the request until a partition of the session changes, and then calls look again. It returns false,
+// without parking, if a partition has already changed.
 func (f *fetch) parkOnFeed() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)

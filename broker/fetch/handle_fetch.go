@@ -17,30 +17,30 @@ import (
 
 // fetch is one Fetch request, from decoding to its answer.
 //
-// HandleFetch decodes it and finds its partitions. Then look reads all partitions. If it finds enough, it answers.
-// Otherwise it parks the request with a waiter, which calls look again when enough bytes have come, when the deadline has
-// passed or when the connection closes. After the deadline or a close, late is set and the next look is the last. Requests
-// that never waited are reused.
+// HandleFetch decodes the request and finds its partitions. The method look then reads all partitions and responds if
+// there is enough data. Otherwise it parks the request with a waiter, which calls look again when enough bytes have
+// arrived, the deadline has passed or the connection closes. In the last two cases the field late is set, which makes that
+// call of look the final one. The structs of requests that never waited are reused.
 //
-// Invariant: only the look that sets ended answers.
+// Invariant: only the call of look that sets the field ended sends the response.
 type fetch struct {
 	h    *Handlers
 	r    *server.Request
-	c    *request.Client       // that sent r
+	c    *request.Client       // the client that sent r
 	req  protocol.FetchRequest // valid while the handler runs
 	resp protocol.FetchResponse
 
-	session    *session // nil: none, or not kept
+	session    *session // nil if the request has no session
 	full       bool     // the answer carries every partition
 	partitions []fetchPartition
 	results    []fetchResult
 	gaps       []protocol.RecordsGap
-	owner      []int // of the i-th partition in resp: its place in results
+	owner      []int // for the i-th partition in resp, its index in results
 
 	replica      bool
 	replicaID    int32
 	replicaEpoch int64     // of the follower's registration
-	holdUntil    time.Time // for a follower that knows a leader epoch before this broker does
+	holdUntil    time.Time // how long a follower with a newer leader epoch may wait; see earlyFollowerHold
 	rack         string    // of a consumer that may be sent to a follower near it
 	upTo         log.UpTo
 	minBytes     int64
@@ -48,7 +48,7 @@ type fetch struct {
 	hardLimit    bool // of v0-v2: not even the first batch may exceed it
 	deadline     time.Time
 
-	mu      sync.Mutex // one look at a time
+	mu      sync.Mutex // serializes calls of look
 	waiter  *replication.Waiter
 	expired server.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
@@ -66,10 +66,10 @@ type fetchPartition struct {
 	partitionMaxBytes  int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
-	noted              bool // the leader knows what this fetch of a follower proves
+	noted              bool // this follower's fetch offset has been reported to the partition
 }
 
-// fetchResult is the result of a look at one partition.
+// fetchResult is the result of reading one partition.
 type fetchResult struct {
 	out      protocol.FetchResponsePartition
 	region   log.Region
@@ -216,7 +216,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	if session == nil {
 		return protocol.ErrFetchSessionIDNotFound
 	}
-	if session.feed == nil { // else few of the session's partitions are read
+	if session.feed == nil { // with a feed, only a few of the session's partitions are read
 		asked += size
 	}
 	f.admit(asked)
@@ -268,8 +268,8 @@ func (f *fetch) openSession() protocol.ErrorCode {
 // fetchPartitionMemory is about how much memory a partition of a fetch takes until the answer is sent.
 const fetchPartitionMemory = 64 + int(unsafe.Sizeof(fetchPartition{})+unsafe.Sizeof(fetchResult{}))
 
-// admit reserves memory for a fetch of so many partitions, and waits until there is enough. A small fetch needs no
-// reservation.
+// admit reserves memory for a fetch of the given number of partitions, and blocks until it is available. A small fetch
+// needs no reservation.
 func (f *fetch) admit(partitions int) {
 	memory := int64(partitions*fetchPartitionMemory + len(f.r.Body))
 	if memory <= server.FreeMemory {

@@ -62,7 +62,7 @@ func (h *Handlers) HandleListOffsets(r *server.Request) {
 			duplicate := seen[id] != 1
 			if duplicate && r.Version >= 1 {
 				if seen[id] == 0 {
-					continue // answered
+					continue // this duplicate already has its entry in the response
 				}
 				seen[id] = 0
 			}

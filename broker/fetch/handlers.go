@@ -21,13 +21,13 @@ type Options struct {
 type Handlers struct {
 	*request.Context
 
-	// Fetch requests by who sent them. A follower waits for new records almost all the time, which says nothing about
-	// how long consumers wait.
+	// Separate metrics for consumers' and followers' fetches. A follower is almost always waiting for new records, which
+	// would distort the wait times of consumers.
 	ByConsumers, ByFollowers server.APIMetrics
 
 	sending    replication.Throttle
 	sessions   *sessions
-	hurryUntil atomic.Int64 // Unix time in ns; followers' fetches do not wait for long before it
+	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 }
 
 // New returns handlers.
@@ -39,8 +39,8 @@ func New(c *request.Context, opts Options) *Handlers {
 // since the start.
 func (h *Handlers) Sessions() (sessions, partitions int, evicted int64) { return h.sessions.count() }
 
-// After this broker has become a leader, fetches of its followers wait at most hurriedWait, for a time of hurriedPeriod.
-// Fetches that were waiting before do not include the new partitions yet, so their answers must not take long.
+// For hurriedPeriod after this broker becomes the leader of a partition, followers' fetches wait at most hurriedWait. A
+// fetch that is already waiting does not include the new partition, and the follower can add it only in its next request.
 const (
 	hurriedWait   = 20 * time.Millisecond
 	hurriedPeriod = time.Second

@@ -52,7 +52,7 @@ func (f *fetch) read() bool {
 		}
 		size := int64(max(0, res.out.RecordsSize))
 		got += size
-		if !res.refused { // a limit below 0 stays for the first partition that is read
+		if !res.refused { // a negative limit must still apply to the first partition that is read
 			left = max(0, left-size)
 		}
 	}
@@ -212,15 +212,16 @@ func (f *fetch) copyRegion(res *fetchResult) error {
 	return nil
 }
 
-// maxEmptyReads bounds how often one fetch reads on because conversion left no records.
+// maxEmptyReads limits how often one fetch reads further batches because down-conversion left no records.
 const maxEmptyReads = 10_000
 
 // overflow is the beginning of a message that is larger than any answer. Apache sends it if conversion left no records.
 // The client then asks for more bytes next time.
 var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 255}
 
-// readOld converts the records for a client of Fetch v0–v3. Control records have no old form. If no records are left,
-// readOld reads on, because the client does not know the next offset to continue from.
+// readOld down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
+// dropped. If no records are left, readOld continues with the following batches, because an empty response would not let
+// the client advance its offset.
 func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next int64, most int, minOneBatch bool) error {
 	if !f.h.Config().TopicDownConversion(f.h.Image().Config(metadata.TopicResource, p.name)) {
 		return protocol.ErrUnsupportedVersion

@@ -28,9 +28,9 @@ type fetchKey struct {
 	partition int32
 }
 
-// session is an incremental fetch session (KIP-227): the broker remembers the partitions of a client and what it last told
-// the client of them. So requests name only the partitions that the client changes, and answers have only the partitions
-// with news.
+// session is an incremental fetch session (KIP-227). The broker remembers a client's partitions and the offsets that it
+// last sent for each. A request then lists only the partitions that the client wants to change, and a response includes
+// only those with new data or offsets.
 //
 // The lock is held while a request takes its list of partitions and while an answer is made, but not while a request
 // waits.
@@ -41,13 +41,14 @@ type session struct {
 	replica bool
 
 	mu         sync.Mutex
-	epoch      int32 // that the next request must carry
+	epoch      int32 // the epoch that the next request must carry
 	partitions map[fetchKey]*list.Element
 	order      list.List // of *sessionPartition: those that returned data go to the end
-	memory     int64     // about what the partitions take
+	memory     int64     // approximate bytes used by the partitions
 	reads      uint32    // how many requests have chosen partitions to read
 
-	// feed, in a follower's session, names the partitions with news. Only these are read. Constant.
+	// feed is set only in a follower's session, and never changes. It tracks the partitions that have changed, so that the
+	// others need not be read.
 	feed *replication.Feed
 	// replicaEpoch is the epoch of the follower's registration at its last fetch.
 	replicaEpoch int64
@@ -57,11 +58,11 @@ type session struct {
 	lastUsed time.Time // guarded by sessions.mu, as are created, size and held
 	created  time.Time
 	size     int
-	held     int64 // memory, as it is counted in sessions.held
+	held     int64 // this session's share of sessions.held
 }
 
-// notTold is the high watermark of a sessionPartition if the client must be told it with the next answer. Answers have -1
-// for an unknown high watermark.
+// notTold is stored as a sessionPartition's high watermark to force the partition into the next response. It differs from
+// -1, which responses use for an unknown high watermark.
 const notTold = -2
 
 // sessionPartition is one partition of a session, with the offsets that the client was last told.
@@ -73,8 +74,8 @@ type sessionPartition struct {
 	read           uint32                 // value of session.reads when a request last chose it
 }
 
-// sessions has all fetch sessions: at most slots (max.incremental.fetch.session.cache.slots), which take at most about
-// memory bytes.
+// sessions holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
+// the field memory their approximate total size in bytes.
 //
 // Lock order: session.mu, sessions.mu.
 type sessions struct {
@@ -152,7 +153,7 @@ func (s *sessions) feeds() []*replication.Feed {
 	return feeds
 }
 
-// count returns the sessions there are and the partitions in them.
+// count returns the number of sessions, the number of partitions in them, and the number of evictions.
 func (s *sessions) count() (sessions, partitions int, evicted int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,14 +7,15 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// look reads every partition. It answers if it found enough or the time is over. Otherwise the request waits.
+// look reads every partition, and sends the response if there is enough data or the wait time has expired. Otherwise it
+// parks the request.
 func (f *fetch) look() {
 	if f.lookLocked() {
-		f.answer() // no other look can follow
+		f.answer() // safe without the lock: any later call sees f.ended
 	}
 }
 
-// lookLocked takes f.mu. It reports whether the answer is to be sent.
+// lookLocked is the part of look that runs under f.mu, which it locks itself. It reports whether to send the response.
 func (f *fetch) lookLocked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -36,16 +37,17 @@ func (f *fetch) lookLocked() bool {
 		if f.park() {
 			break
 		}
-		// By position there are enough bytes, but the read returned fewer: it ends with a whole batch or with its segment.
-		// Waiting longer would not change that, so the next look is the last.
+		// The file positions show enough bytes, but the read returned fewer because it stops at a batch or segment
+		// boundary. Waiting longer would not change that, so make the next read the last.
 		f.late.Store(true)
 	}
 	return false
 }
 
-// maxWaitingFetches bounds the fetches of one connection that wait. Each keeps the records that it has copied or
-// converted, and all can be answered at the same time, when it is too late for the connection to stop reading requests.
-// Further fetches are answered with what there is. That makes no client spin: their answers follow those that wait.
+// maxWaitingFetches limits how many fetches of one connection may wait. Each holds on to the records that it copies or
+// converts, and all of them may complete at once, when it is too late to apply backpressure to the connection. Additional
+// fetches are answered with whatever is available. That cannot make a client spin, because their responses are queued
+// behind those of the waiting fetches.
 const maxWaitingFetches = 4
 
 // mayWait reports whether the request may be parked. If so, it counts as waiting until it is answered, and the caller
@@ -58,8 +60,8 @@ func (f *fetch) mayWait() bool {
 	return false
 }
 
-// park parks the request until enough bytes have come. Then the request looks again. park reports false if they came while
-// it registered.
+// park parks the request until enough bytes have arrived, and then calls look again. It returns false, without parking, if
+// the bytes arrived while the waiter was being registered.
 func (f *fetch) park() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
@@ -74,7 +76,7 @@ func (f *fetch) park() bool {
 	f.waiter = replication.Wait(partitions, f.upTo, f.minBytes, func() { go f.look() })
 	available := f.available()
 	if available >= f.minBytes {
-		return !f.waiter.Cancel() // cancelled: look again at once; else the waker does
+		return !f.waiter.Cancel() // if Cancel fails, the waiter has fired and calls look itself
 	}
 	f.waiter.Came(available)
 	f.waitFor(f.waiter)
@@ -149,8 +151,8 @@ func (f *fetch) available() int64 {
 	return sum
 }
 
-// expire makes the request answer with what there is. It does not take mu: a slow disk can hold up the look that has it,
-// and the timer has to end the waits of other requests too.
+// expire makes the request respond with whatever is available. It does not lock mu, because a read that holds mu can be
+// stuck on a slow disk, and the timer goroutine must also serve other requests.
 func (f *fetch) expire(waiter *replication.Waiter) {
 	f.late.Store(true)
 	waiter.Fire()

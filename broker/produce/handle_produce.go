@@ -32,8 +32,8 @@ type produce struct {
 	waits  []produceWait // partitions whose acknowledgement has to wait
 	// The partitions with transactional batches; used until the last append.
 	verified []verifiedPartition
-	passed   int          // entries of verified before the partition that is being appended to
-	left     atomic.Int32 // acknowledgements to come, plus one while wait registers for them
+	passed   int          // number of entries in the slice above that verificationOf has moved past
+	left     atomic.Int32 // outstanding acknowledgements, plus one until wait has registered them all
 	expired  server.Timer
 	mu       sync.Mutex // guards resp and ended while acknowledgements come
 	ended    bool
@@ -224,7 +224,8 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 	if partition == nil {
 		return p.h.WhyNotHosted(topic.Name, asked.Index)
 	}
-	if p.r.Version >= 13 && !partition.IsOf(topic.ID) { // this broker has learned of another topic of that name, and the metadata follows
+	// The replica belongs to a newer topic with the same name, which the metadata image does not show yet.
+	if p.r.Version >= 13 && !partition.IsOf(topic.ID) {
 		return protocol.ErrUnknownTopicID
 	}
 	if asked.Records == nil {
@@ -327,8 +328,8 @@ func (p *produce) fail(out *protocol.ProduceResponsePartition, err error, size i
 	}
 }
 
-// refusedByLog reports whether the log itself refused the records, with an error for which Apache's answer still has the
-// log start offset. Only an error about single records has a message in such an answer.
+// refusedByLog reports whether err is a rejection by the log itself for which Apache Kafka's response includes the log
+// start offset. Such a response has an error message only if the error concerns individual records.
 func refusedByLog(err error) bool {
 	switch request.CodeOf(err) {
 	case protocol.ErrUnknownTopicOrPartition, protocol.ErrNotLeaderOrFollower, protocol.ErrMessageTooLarge,

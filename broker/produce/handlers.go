@@ -11,13 +11,14 @@ import (
 
 // Options of the handlers.
 type Options struct {
-	// Verify checks whether partitions are in the transaction of a producer. It calls done once, possibly later, with the
-	// partitions that are not.
+	// Verify checks whether partitions are part of a producer's transaction. It calls done once, possibly asynchronously,
+	// with the partitions that are not.
 	Verify func(w txn.Write, partitions []protocol.TopicPartition, done func(code protocol.ErrorCode, missing []protocol.TopicPartition))
-	// MayBeReplaced reports whether another broker may have become the leader of this broker's partitions without its
-	// knowledge, as in clusters on ZooKeeper. Then acks=1 waits for the in-sync replicas too.
+	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
+	// knowing, which can happen in ZooKeeper clusters. In that case acks=1 also waits for the in-sync replicas.
 	MayBeReplaced func() bool
-	// RemoveKnownSchemas removes from a set the ids that a subject of the schema registry has. It may wait until ctx ends.
+	// RemoveKnownSchemas deletes from ids every id that is registered under subject in the schema registry. It may block
+	// until ctx ends.
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[int32]bool) error
 }
 

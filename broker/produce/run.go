@@ -85,23 +85,23 @@ func (c *Connection) joinRun(p *produce) bool {
 		return false
 	}
 	if p.req.Acks != 1 && p.req.Acks != -1 {
-		return false // an error of acks=0 ends the connection before the next request
+		return false // with acks=0, an error must close the connection before the next request
 	}
 	h, r := c.h, p.r
 	if r.Intercepted() {
-		return false // ReplyAll intercepts nothing
+		return false // ReplyAll bypasses the interceptor
 	}
 	if limits := h.Quotas.Limits(); limits.Any(quota.Produce) || limits.Any(quota.Request) {
 		return false // the throttle time of one answer may delay the next request
 	}
 	if h.ACLs != nil && h.Logger.Enabled(context.Background(), slog.LevelDebug) {
-		return false // decisions are logged
+		return false // each authorization must be logged, which only begin does
 	}
 	image := h.Image()
 	asked := &p.req.Topics[0]
 	topic := c.target.topicOf(image, r.Version, asked)
 	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Refused() {
-		return false // begin reports refusals, also in a dry run
+		return false // begin reports denials, including those of an ACL dry run
 	}
 	records := asked.Partitions[0].Records
 	if records == nil || protocol.MayBeTransactional(records) || protocol.CheckFirstBatch(records) != nil {

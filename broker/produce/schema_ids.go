@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// schemaWait is how long one request may wait for the schema registry. Its connection reads no further request in that
-	// time; other connections do not wait.
+	// schemaWait is how long one request may wait for the schema registry. Its connection reads no further requests during
+	// that time. Other connections are not affected.
 	schemaWait = 3 * time.Second
-	// maxSchemaIDs bounds the different ids in the keys, and in the values, of one batch.
+	// maxSchemaIDs limits the number of distinct schema ids in one batch. Keys and values are counted separately.
 	maxSchemaIDs = 1000
-	// maxNamedRecords bounds the records that a refusal names.
+	// maxNamedRecords limits how many invalid records are listed in an error response.
 	maxNamedRecords = 1000
 )
 
@@ -33,8 +33,8 @@ func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schema
 	return c
 }
 
-// schemaID returns the id in a key or a value as Confluent's serializers write it: a byte 0, then four bytes. It returns 0,
-// which no schema has, for other data.
+// schemaID returns the schema id at the start of a key or value, in the format of Confluent's serializers: a zero byte
+// followed by a four-byte id. For any other data it returns 0, which is not a valid id.
 func schemaID(data []byte) int32 {
 	if len(data) < 5 || data[0] != 0 {
 		return 0
@@ -44,13 +44,16 @@ func schemaID(data []byte) int32 {
 
 // checkedPart is the keys or the values of a batch.
 type checkedPart struct {
-	name    string // key or value
-	of      func(*protocol.Record) []byte
-	unknown map[int32]bool // first all ids that the batch has
+	name string // key or value
+	of   func(*protocol.Record) []byte
+	// unknown starts as the set of all schema ids in this part of the batch. removeKnown then deletes the ids that the
+	// registry knows, which leaves the unknown ones.
+	unknown map[int32]bool
 }
 
-// checkSchemaIDs refuses records unless each key or value that is checked and not null names a schema of the topic's
-// subject. It reads the records before it asks the registry, because a walk may hold one of the few turns to decompress.
+// checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's
+// subject. It collects all ids first and queries the registry afterwards. Reading a large compressed batch occupies one of
+// a few decompression slots shared by the whole broker, and that slot must not be held while waiting for the registry.
 func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []byte) error {
 	if err := protocol.CheckProduceShape(records, p.r.Version); err != nil {
 		return err
@@ -79,7 +82,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []by
 		subject := topic + "-" + part.name
 		if len(part.unknown) > 0 && !part.unknown[0] {
 			if err := p.removeKnown(subject, part.unknown); err != nil {
-				// Clients retry after this error, without a metadata request.
+				// Clients retry after this error without refreshing their metadata.
 				return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The schemas of the subject %s cannot be read now: %v", subject, err)
 			}
 		}
@@ -90,7 +93,8 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []by
 	return nil
 }
 
-// keepPlace keeps a producer's later batches from being appended before one that the producer will send again.
+// keepPlace preserves a producer's order after a retriable error: the log will reject the producer's later batches until
+// this one has been resent.
 func keepPlace(partition *replication.Partition, records []byte) {
 	h, err := protocol.ParseRecordBatch(records)
 	if err != nil || !h.HasProducerID() {
@@ -110,8 +114,8 @@ func (p *produce) removeKnown(subject string, ids map[int32]bool) error {
 	return p.h.removeKnownSchemas(ctx, subject, ids)
 }
 
-// refusal returns the error that names the records with unknown ids. If some have no id, the registry has not been asked,
-// and it names only those.
+// refusal returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
+// was not queried and the other ids are unchecked. The error then lists only the records without an id.
 func (part *checkedPart) refusal(subject string, records []byte) error {
 	refused := &protocol.InvalidRecordsError{}
 	index := int32(-1)
@@ -136,8 +140,8 @@ func (part *checkedPart) refusal(subject string, records []byte) error {
 	return refused
 }
 
-// walkAll calls fn for the records of a batch or of a message set. What it cannot read is refused, so that no record
-// reaches the log unchecked.
+// walkAll calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that
+// no record reaches the log unchecked.
 func walkAll(records []byte, fn func(*protocol.Record) error) error {
 	for len(records) > 0 {
 		h, err := protocol.ParseBatch(records)

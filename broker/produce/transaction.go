@@ -16,7 +16,7 @@ const firstOfTransactionVersion2 = 12
 // verifiedPartition is a partition of a Produce request that gets a transactional batch.
 type verifiedPartition struct {
 	asked        *protocol.ProducePartition
-	place        int // among all partitions of the request, and so of the response
+	place        int // index among all partitions of the request, and so also in the response
 	partition    protocol.TopicPartition
 	verification *log.Verification
 	isOpen       bool
@@ -96,7 +96,8 @@ func (p *produce) askCoordinator(producer txn.Producer, unopened []protocol.Topi
 	answers := make(chan answer, 1)
 	p.h.verify(w, unopened, func(code protocol.ErrorCode, missing []protocol.TopicPartition) { answers <- answer{code, missing} })
 	var got answer
-	select { // nearly always the answer is there at once; until then the connection reads no further request
+	// The result is nearly always available immediately. While this waits, the connection reads no further requests.
+	select {
 	case got = <-answers:
 	case <-p.r.Context().Done():
 		got.code = protocol.ErrNotCoordinator
