@@ -44,8 +44,8 @@ type handlers struct {
 type api struct {
 	server.API
 
-	// needs lists every right that the handler may check. All other rights are refused, so the table cannot list less than
-	// the handler uses.
+	// needs lists every right that the handler may check. A check for any other right is denied, so an incomplete list
+	// cannot go unnoticed.
 	needs []request.Right
 	// handle begins the request and makes sure that it is answered; see server.Request.
 	handle func(*handlers, *server.Request)

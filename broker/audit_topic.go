@@ -53,8 +53,8 @@ func (b *Broker) ensureAuditTopic(ctx context.Context, name string) error {
 	}
 }
 
-// auditTopic is a sink that appends to a partition of a topic: to one that this broker leads, otherwise by way of the broker that
-// leads the first partition with a leader.
+// auditTopic is an audit sink that appends to a topic. It uses a partition that this broker leads, if there is one.
+// Otherwise it sends the lines to the leader of the first partition that has a leader.
 type auditTopic struct {
 	*request.Context
 	topic   string
@@ -72,9 +72,9 @@ type auditLine struct {
 }
 
 const (
-	auditPatience   = 10 * time.Second // for another broker to take a line, over a change of leaders too
+	auditPatience   = 10 * time.Second // how long a line is retried, including across leader changes
 	auditRetryPause = 100 * time.Millisecond
-	auditMaxWaiting = 8 << 20 // bytes of lines; more are lost
+	auditMaxWaiting = 8 << 20 // bytes of waiting lines; further lines are dropped
 )
 
 func newAuditTopic(c *request.Context, topic string, p *peers.Peers) *auditTopic {
@@ -160,7 +160,7 @@ func (s *auditTopic) request(lines []auditLine) kmsg.Request {
 	r.Version, r.Acks, r.TimeoutMillis = 9, 1, int32(auditPatience.Milliseconds())
 	batch, err := batchOf(lines...)
 	if err != nil {
-		batch = nil // which the leader refuses
+		batch = nil // the leader rejects null records, which fails the lines
 	}
 	r.Topics = []kmsg.ProduceRequestTopic{{Topic: s.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: lines[0].partition, Records: batch}}}}
 	return r
@@ -208,10 +208,10 @@ func (s *auditTopic) failed(l auditLine, err error) {
 	time.AfterFunc(auditRetryPause, func() { s.send(l) })
 }
 
-// Close does nothing: the topic is the broker's, and finish has ended the sending.
+// Close does nothing. The broker owns the topic, and finish has already stopped the sender.
 func (s *auditTopic) Close() error { return nil }
 
-// finish gives other brokers a moment to take the last lines, and ends the sending.
+// finish waits briefly for other brokers to accept the last lines, and then stops the sender.
 func (s *auditTopic) finish() {
 	for deadline := time.Now().Add(auditPatience / 5); s.waiting.Load() > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)

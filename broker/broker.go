@@ -46,19 +46,19 @@ type Options struct {
 	Clustered bool           // there may be other brokers
 	// ApacheControllers says that the controllers, and perhaps other brokers, are Apache Kafka's in KRaft mode.
 	ApacheControllers bool
-	Authorizer        acl.Authorizer       // the one that Config names
-	Version           string               // ours, as the log and metrics show it
-	Logger            *slog.Logger         // discards
-	Loggers           *loggers.Registry    // the levels of Logger and of those below it; a new one
+	Authorizer        acl.Authorizer       // nil: the one that Config names
+	Version           string               // this program's version, for the log and metrics
+	Logger            *slog.Logger         // nil: discards
+	Loggers           *loggers.Registry    // the levels of Logger and its children; nil: a new registry
 	OnConfig          func(*config.Config) // called when dynamic configuration changed; must not block
 	OnServing         func(*Broker)        // called before the first client is let in
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *server.Request, handle func(*server.Request))
-	// Clock is for tests, which move it. Logs must have the same time.
+	// Clock is for tests that advance time. Logs must use the same clock.
 	Clock *clock.Clock
 	// ScramPepper is the secret from which the salts of unknown SCRAM users are computed if delegation.token.secret.key is
-	// not set. It should stay the same over restarts. The default is random.
+	// not set. It should stay the same across restarts. The default is random.
 	ScramPepper auth.Secret
 }
 
@@ -232,7 +232,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.Config().CheckProfile(); err != nil {
 		return nil, fmt.Errorf("a setting that is stored in the metadata: %w (it can be deleted from a broker with security.profile=default)", err)
 	}
-	if b.directed == nil { // a directed broker may already lead partitions that are not replicated yet, and others copy only from a broker that serves
+	// Do not wait if the controller sends commands. The broker may then already lead partitions that are not fully
+	// replicated, and followers cannot fetch them until this broker accepts connections.
+	if b.directed == nil {
 		if err := b.waitForCoordinators(ctx); err != nil {
 			return nil, err
 		}
@@ -246,7 +248,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		}
 		b.node.KeepAlive()
 	}
-	if err := b.openAudit(ctx, opts.Config.Broker().Audit); err != nil { // its topic cannot be created while all brokers are fenced
+	// Open the audit log after Unfence, because its topic cannot be created while all brokers are fenced.
+	if err := b.openAudit(ctx, opts.Config.Broker().Audit); err != nil {
 		return nil, err
 	}
 	if opts.OnServing != nil {
@@ -320,8 +323,8 @@ func transactionConfig(c *config.Broker) txn.Config {
 	}
 }
 
-// InterBroker returns how this broker logs in to the inter-broker listener of others, by the settings now
-// in force. It is nil if there can be no others.
+// InterBroker returns the dialer with which this broker connects to other brokers, using the current settings. It is nil
+// if there can be no other brokers.
 func (b *Broker) InterBroker() *interbroker.Dialer { return b.peers.Dialer() }
 
 // CheckSecurity returns an error if this broker could not use the TLS and SASL settings of a changed configuration.
@@ -451,8 +454,8 @@ func (b *Broker) nodeName() string { return fmt.Sprint(b.NodeID) }
 // Ready reports whether the broker serves clients.
 func (b *Broker) Ready() bool { return b.ready.Load() }
 
-// Behind returns how many replicas of this broker are not in sync. Once it was 0, it stays 0 until the next start: it
-// tells a rolling update when to continue, and does not monitor replication.
+// Behind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the
+// next start. Its purpose is to tell a rolling update when to continue, not to monitor replication.
 func (b *Broker) Behind() int {
 	if !b.opts.Clustered || b.caughtUp.Load() {
 		return 0

@@ -16,14 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// directedStore is a metadata store whose cluster has a controller that sends commands to each broker, as in clusters on
-// ZooKeeper. With other stores, a broker reads from the metadata what its replicas have to do.
+// directedStore is a metadata store for a cluster whose controller sends commands to each broker, as in ZooKeeper
+// clusters. With other stores, a broker derives the roles of its replicas from the metadata.
 type directedStore interface {
 	// Direct registers f, which carries out the controller's commands: those now in force and all later ones. f returns an
 	// error for each command, or nil if all succeeded.
 	Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error)
-	// MayBeReplaced reports whether another broker may have become the leader of this broker's partitions without its
-	// knowledge.
+	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
+	// knowing.
 	MayBeReplaced() bool
 	// HandleRequest answers one of the requests that brokers of such a cluster send each other.
 	HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
@@ -114,12 +114,13 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 	return errs
 }
 
-// checkCommand refuses a command that is not newer than the current role of the replica. It returns the replica's leader
-// epoch, -1 if there is no replica.
+// checkCommand rejects a command that is not newer than the replica's current role. It returns the replica's leader epoch,
+// or -1 if there is no replica.
 //
-// The log may have another topic id than the command. Then it belongs to an earlier topic of that name, and replication
-// sets it aside. Or the topic has lost its id, for example because a tool of Kafka 2.7 wrote its znode. So the log stays
-// if it may have records that no other replica has.
+// The log's topic id may differ from the command's. Usually that means that the log belongs to an earlier topic with the
+// same name, and package replication sets it aside. But the topic may also have lost its id, for example because a Kafka
+// 2.7 tool rewrote its znode. The command is therefore rejected, and the log kept, if the log may have records that no
+// other replica has.
 func (b *Broker) checkCommand(c *metadata.ReplicaCommand) (leaderEpoch int32, err error) {
 	leaderEpoch = -1
 	if l := b.logs.Get(c.TopicPartition); c.State != nil && l != nil && !c.TopicID.IsZero() && !l.TopicID().IsZero() && l.TopicID() != c.TopicID {

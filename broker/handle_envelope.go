@@ -26,11 +26,12 @@ var envelopeAPI = api{
 	needs:  needs(right(acl.ClusterAction, acl.ClusterResource)),
 }
 
-// handleEnvelope, key 58, v0: the later requests of the connection are those of a client that has authenticated at the
-// other broker's console. They have the client's rights. Needs ClusterAction; without a cluster secret the other broker
-// must be a super user too, because it could otherwise gain rights from a client's name.
+// handleEnvelope, key 58, v0: another broker declares that the later requests on this connection come from a client that
+// has authenticated at that broker's console. Those requests get the client's rights. Needs ClusterAction. Without a
+// cluster secret the other broker must also be a super user, because it could otherwise gain rights by claiming a client's
+// name.
 //
-// On a connection that is a client's already, an envelope with data is a question of the console.
+// If the connection already represents a client, an envelope with data is a console query (see answerConsole).
 func (h *handlers) handleEnvelope(r *server.Request) {
 	if question := r.Msg.(*kmsg.EnvelopeRequest).RequestData; len(question) > 0 && r.Session.IsRepresented() {
 		h.answerConsole(r, question)
@@ -44,7 +45,7 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 	case err != nil || who.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
-		if !h.ByProof { // the authorizer may let every client do this, so there must be a trace of it
+		if !h.ByProof { // the authorizer may allow this for any client, so audit it
 			if err := (connections{h}).Authenticated(r.Conn, &server.Authentication{Mechanism: "ENVELOPE", Principal: who, Previous: r.Session.Principal}); err != nil {
 				r.HangUp(err)
 				return
@@ -55,7 +56,7 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 	r.Reply(resp)
 }
 
-// answerConsole answers with what this broker has recorded and the client may see.
+// answerConsole answers a console query with the data from this broker's recorder that the client may see.
 func (h *handlers) answerConsole(r *server.Request, question []byte) {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	answer, err := h.recorder.Answer(&request.Caller{Context: h.Context, Principal: r.Session.Principal, Host: r.Session.Host}, question)
@@ -89,7 +90,8 @@ type represented struct {
 	peers *peers.Peers
 }
 
-// dial connects a Kafka client whose requests are those of a caller to the broker at an address that clients are told.
+// dial opens a connection on behalf of a caller, for use by a Kafka client. address is a broker's advertised address, or
+// rest.Self for this broker.
 func (c represented) dial(ctx context.Context, who *request.Caller, address string) (net.Conn, error) {
 	id, listener := c.NodeID, c.clientListener()
 	if address != rest.Self {

@@ -25,7 +25,9 @@ const closeHTTPTimeout = 5 * time.Second
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
 	servers []*httpapi.Server
-	schemas *registry.Store   // also without a listener, for topics that check schemas; it reads nothing until it is asked
+	// schemas exists even without a listener, because topics that validate schemas need it. It reads nothing until it is
+	// first used.
+	schemas *registry.Store
 	records *rest.Handler     // nil without barnabas.http.listeners
 	routes  *registry.Handler // nil until a listener needs it
 }
@@ -80,8 +82,8 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 	return nil
 }
 
-// hostOf returns the host under which clients reach an HTTP listener: that on which it listens, or for one that listens on all networks that of
-// the Kafka clients.
+// hostOf returns the host at which clients reach an HTTP listener. That is the host that the listener is bound to or, if
+// it is bound to all interfaces, the host advertised to Kafka clients.
 func (b *Broker) hostOf(listener string) string {
 	for _, l := range b.Config().Broker().HTTPListeners {
 		if at, err := netip.ParseAddr(l.Host); l.Name == listener && l.Host != "" && (err != nil || !at.IsUnspecified()) {
@@ -96,7 +98,7 @@ func (b *Broker) hostOf(listener string) string {
 	return ""
 }
 
-// forMonitoring lets callers read pages that may describe the cluster.
+// forMonitoring restricts pages to GET and HEAD requests from callers that have Describe on the cluster.
 func forMonitoring(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -126,8 +128,8 @@ func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *sec
 	return httpapi.Listen(ctx, o)
 }
 
-// loginsOf returns the checker of passwords or of tokens for clients that log in by HTTP: that of the first Kafka listener
-// that has one. The inter-broker listener counts only if no other listener has one.
+// loginsOf returns the password or token checker for HTTP logins. It takes the checker of the first Kafka listener that
+// has one, and uses the inter-broker listener only as a last resort.
 func loginsOf[T any](listeners []*listener, of func(*security.Listener) *T) (found *T) {
 	for _, l := range listeners {
 		if p := of(l.security); p != nil && (found == nil || !l.cfg.InterBroker) {

@@ -5,7 +5,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Incidents returns a new watch over this broker. The caller runs it, and stops it before it closes the broker.
+// Incidents returns a new [incident.Watch] for this broker. The caller runs it, and must stop it before closing the
+// broker.
 func (b *Broker) Incidents() *incident.Watch {
 	return incident.New(incident.Sources{
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure,

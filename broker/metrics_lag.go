@@ -57,7 +57,8 @@ func (b *Broker) committedAndEnds() ([]group.CommittedOffset, map[protocol.Topic
 	return offsets, ends
 }
 
-// read fills in the high watermarks of partitions. If one cannot be found, the value in ends stays.
+// read fills ends with the high watermarks of its partitions. An entry is left unchanged if its high watermark cannot be
+// determined.
 func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 	remote := map[int32][]protocol.TopicPartition{}
 	image := b.Image()

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/quota"
 )
 
-// throttledMost bounds the clients that the metric of throttled clients names. Clients choose their names, so the number
-// of names has no limit.
+// throttledMost limits how many clients the metric of throttled clients lists. Clients choose their own names, so the
+// number of label values would otherwise be unbounded.
 const throttledMost = 20
 
 func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
@@ -69,7 +69,7 @@ func (b *Broker) writeExpiries(w *exposition.Writer) {
 	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the first certificate of a listener's stores runs out, in seconds since 1970, by what it is for: key, chain or trusted.")
 	for _, l := range b.listeners {
 		told := map[string]bool{}
-		for _, e := range l.security.Expiries() { // the first to run out first
+		for _, e := range l.security.Expiries() { // sorted by expiry, earliest first
 			if !told[e.Role] {
 				told[e.Role] = true
 				w.Int(e.NotAfter.Unix(), "listener", l.name, "role", e.Role)

@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// processorMeter measures which share of the available processor time is idle. It stands for the idle share of Apache's
-// thread pools, which shows how much load a broker could still take: here the same threads read, handle and answer
-// requests, and they use processor time only while there is work.
+// processorMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's
+// thread pools as the measure of how much more load a broker could take. In this broker the same threads read, handle and
+// answer requests, and they use processor time only while there is work.
 type processorMeter struct {
 	mu           sync.Mutex
 	older, newer processorSample // meterWindow or more apart

@@ -11,9 +11,9 @@ var featureOf = map[int16]string{
 	protocol.KeyShareGroupHeartbeat: "share.version", protocol.KeyAlterShareGroupOffsets: "share.version",
 }
 
-// requireFeatures makes the broker refuse groups of a newer kind as long as the cluster has not finalized its feature. It is
-// for clusters under the controllers of Apache Kafka: another broker, which does not know such groups, may coordinate them
-// next. A cluster of Barnabas alone serves them at level 0 too.
+// requireFeatures makes the broker reject groups of a newer kind until the cluster has finalized the matching feature. It
+// is for clusters with Apache Kafka controllers, in which the next coordinator may be a broker that does not support such
+// groups. A cluster of only Barnabas nodes serves them at feature level 0 too.
 func (h *handlers) requireFeatures() {
 	for i := range h.table {
 		feature := featureOf[h.table[i].Key]

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// Parts are the parts of a broker on which package brokertest causes events.
+// Parts are the components of a broker that package brokertest needs in order to trigger events.
 type Parts struct {
 	Logs         *log.Manager
 	Groups       *group.Coordinator

@@ -16,11 +16,13 @@
 //  5. When another broker becomes the leader, all unfinished writes fail and all requests are answered with
 //     NOT_COORDINATOR, so that clients look for the new coordinator.
 //
-// Invariant: no request is answered from what was loaded before all of that is replicated, and a machine learns that a write has
-// succeeded only when it is replicated. The next coordinator may not have a record that is not, and could decide otherwise: it
-// could give a partition to a second member, or abort a transaction whose producer has been told that it is committed.
+// Invariant: no request is answered from loaded state until all of that state is replicated, and a machine is told that a
+// write succeeded only after the write is replicated. The next coordinator may lack an unreplicated record and could then
+// decide differently: it could give a partition to a second member, or abort a transaction whose producer was told that it
+// had committed.
 //
-// Invariant: the outcomes of writes come in the order in which the machine returned the writes, and each comes once.
+// Invariant: each write gets exactly one outcome, and outcomes are delivered in the order in which the machine returned
+// the writes.
 //
-// An error of a write does not say that its records are missing in the log. A machine must decide so that both are right.
+// A failed write may still have left its records in the log. A machine's decisions must be correct in either case.
 package coordinator

@@ -10,11 +10,11 @@ import (
 // LoadRetry is the pause after a load that has failed.
 const LoadRetry = 5 * time.Second
 
-// epochRetry is the pause after a load during which another leader epoch has begun. This broker still leads the partition:
-// otherwise it would have resigned.
+// epochRetry is the pause after a load that failed because a new leader epoch began. It is short because this broker must
+// still be the leader: otherwise the partition would have resigned.
 const epochRetry = 100 * time.Millisecond
 
-// load loads the partition, as often as it takes until that succeeds or the partition has resigned.
+// load loads the partition, and retries until it succeeds or the partition has resigned.
 func (p *Partition[M, W]) load() {
 	r, told := p.runtime, ""
 	for {
@@ -45,8 +45,8 @@ func (p *Partition[M, W]) load() {
 	}
 }
 
-// tryLoad reads the partition into a new machine, waits until what it has read is replicated, and begins to serve requests.
-// The wait comes after the turn of the partition among the readers, because it can take as long as other brokers are away.
+// tryLoad reads the partition into a new machine, waits until everything that it read is replicated, and starts serving
+// requests. It releases its slot in Runtime.readers before that wait, which can last as long as other brokers are down.
 func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	r := p.runtime
 	m, epoch := r.opts.New(p), p.LeaderEpoch()
@@ -58,11 +58,12 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	}
 	p.mu.Lock()
 	if p.status == loading {
-		p.machine, p.hasMachine = m, true // for Look
+		p.machine, p.hasMachine = m, true // lets Partition.Look see the state already
 	}
 	p.mu.Unlock()
 	replicated := make(chan error, 1)
-	// The storage refuses this if another leader epoch has begun since: another broker may have led the partition then.
+	// An empty append waits for replication. The storage rejects it if a new leader epoch has begun since the load
+	// started, because another broker may have led the partition in between.
 	r.opts.Storage.Append(Append{Partition: p.id, LeaderEpoch: epoch}, func(_ int64, err error) { replicated <- err })
 	select {
 	case err = <-replicated:
@@ -75,8 +76,8 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	return p.begin()
 }
 
-// begin puts a loaded partition into service. Events that came during the load are handled before any request: what is
-// written from now on is newer than these events.
+// begin puts a loaded partition into service. Events that arrived during the load are handled before any request, because
+// they must be ordered before everything that is written from now on.
 func (p *Partition[M, W]) begin() (keys int, err error) {
 	p.mu.Lock()
 	if p.status != loading {
@@ -109,7 +110,8 @@ func (r *Runtime[M, W]) beginLoadLocked() {
 	r.loading++
 }
 
-// endLoad notes that an attempt to load a partition has ended. Partitions that are loaded together are one line in the log.
+// endLoad records the end of an attempt to load a partition. Partitions that load concurrently are reported in a single
+// log line.
 func (r *Runtime[M, W]) endLoad(keys int, err error) {
 	var news loadNews
 	r.mu.Lock()
@@ -130,7 +132,8 @@ func (r *Runtime[M, W]) endLoad(keys int, err error) {
 // loadNews counts what was loaded.
 type loadNews struct{ partitions, keys int }
 
-// WaitLoaded returns when all partitions that are led here have been loaded or have failed to, or with ctx's error.
+// WaitLoaded blocks until every partition that this broker leads has been loaded or has failed to load. If ctx ends first,
+// it returns ctx's error.
 func (r *Runtime[M, W]) WaitLoaded(ctx context.Context) error {
 	for {
 		r.mu.RLock()
@@ -147,14 +150,15 @@ func (r *Runtime[M, W]) WaitLoaded(ctx context.Context) error {
 	}
 }
 
-// Reader passes the records of batches on, and counts what cannot be read. The zero value is ready to use.
+// Reader iterates over the records of batches and counts those that cannot be read. The zero value is ready to use.
 type Reader struct {
 	buffer  protocol.RecordsBuffer
 	Skipped int64
-	Failure error // of the first that was skipped
+	Failure error // the error of the first skipped record
 }
 
-// Batch calls fn for each record of a batch, also of a control batch. An error of fn means that the record is skipped.
+// Batch calls fn for each record of a batch, including control batches. If fn returns an error, the record counts as
+// skipped.
 func (r *Reader) Batch(batch []byte, fn func(*protocol.RecordBatch, *protocol.Record) error) {
 	h, err := protocol.ParseBatch(batch)
 	if err == nil {

@@ -9,26 +9,27 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Machine is the state of one partition and the rules for it. It does nothing by itself: its methods return what is to be
-// done. They are called one at a time, and all but Load with the lock of the partition held, so they must not block.
+// Machine holds the state of one partition and the rules for changing it. It does no I/O itself: its methods return the
+// actions that the runtime must perform. The methods are called one at a time. All except Load run with the partition's
+// lock held, so they must not block.
 type Machine[W Write] interface {
-	// Load takes a batch of the partition, in the order of the log, before all other calls. Records that it cannot read
-	// are skipped: they must not keep the others from being served.
+	// Load is called for each batch of the partition, in log order, before any other method. It skips records that it
+	// cannot read, so that one bad record does not make the whole partition unavailable.
 	Load(batch []byte) error
 	// Begin is called when everything that was loaded is replicated.
 	Begin() (Loaded, Actions[W])
 	// Step takes an event: a request, or a message from the rest of the broker.
 	Step(event any) Actions[W]
-	// Written takes the outcome of a write. offset is that of its first record in the log, if err is nil. After [ErrResigned]
-	// only outcomes of other writes and Unload follow.
+	// Written receives the outcome of a write. If err is nil, offset is the offset of the write's first record. After
+	// [ErrResigned], the only further calls are Written for other writes, and Unload.
 	Written(w W, offset int64, err error) Actions[W]
 	// Unload answers all requests that still wait, because this broker no longer leads the partition. It is the last call,
 	// and comes after the outcomes of all writes. Only the replies are used.
 	Unload() Actions[W]
 }
 
-// Write is records that belong together: they stand in one batch, and one outcome holds for all of them. A write without
-// records succeeds when everything before it is replicated.
+// Write is a group of records that are appended in the same batch and succeed or fail together. A write without records
+// succeeds when everything before it is replicated.
 type Write interface {
 	// Size returns the number of records, and a bound on the bytes that they take in a batch; see [RecordBytes].
 	Size() (records, bytes int)
@@ -42,7 +43,7 @@ type Write interface {
 // Transaction is the transaction of a write.
 type Transaction struct {
 	Producer     protocol.Producer
-	Verification any // that the partition is in the transaction; the storage gets it
+	Verification any // proof that the partition is in the transaction; passed to the storage
 }
 
 // RecordBytes bounds what a record takes in a batch.
@@ -56,7 +57,7 @@ type Actions[W Write] struct {
 	Writes  []W
 	Effects []func() // such as the markers of a transaction; called one after the other, before the next append
 	Replies []func() // answers
-	Reload  bool     // the state differs from the log since a write has failed: the partition is read again
+	Reload  bool     // a failed write has made the state differ from the log: load the partition again
 }
 
 // Loaded describes what was read of a partition, for the log and the metrics.
@@ -84,23 +85,26 @@ type Storage interface {
 	// of a partition is under way.
 	//
 	// The error is ErrRequestTimedOut or ErrNotEnoughReplicasAfterAppend if the batch is in the log but was not replicated
-	// within the timeout. After ErrNotLeaderOrFollower the next leader may have it or not. After others it is not in the log.
+	// within the timeout. After ErrNotLeaderOrFollower, the next leader may or may not have the batch. After any other
+	// error the batch is not in the log.
 	Append(a Append, done func(firstOffset int64, err error))
 }
 
 // Append is one batch for one partition.
 type Append struct {
 	Partition   int32
-	LeaderEpoch int32         // in which the coordinator decided; the storage refuses it in a later one
-	Batch       []byte        // without one, Append waits until everything in the partition is replicated. The storage may use it until done is called
-	Timeout     time.Duration // longest wait for replication; 0: as long as this broker leads the partition
+	LeaderEpoch int32 // in which the coordinator decided; the storage refuses it in a later one
+	// Batch may be empty. Append then only waits until everything in the partition is replicated. The storage may use the
+	// bytes until it calls done.
+	Batch   []byte
+	Timeout time.Duration // longest wait for replication; 0: as long as this broker leads the partition
 
 	// Verification is that of the [Transaction], if the batch belongs to one.
 	Verification any
 }
 
-// ErrResigned is the outcome of the writes that are unfinished when this broker no longer leads their partition. The next
-// coordinator may find their records in the log or not.
+// ErrResigned is the outcome of writes that are still unfinished when this broker loses the leadership of their partition.
+// The next coordinator may or may not find their records in the log.
 var ErrResigned = fmt.Errorf("%w: the coordinator has resigned", protocol.ErrNotLeaderOrFollower)
 
 // CodeOf returns the error code in an error of a [Storage].
@@ -115,8 +119,8 @@ func CodeOf(err error) protocol.ErrorCode {
 	return protocol.ErrUnknownServerError
 }
 
-// WriteCode translates an error of a [Storage] for clients: they come again after these codes, to this broker or to the
-// next coordinator.
+// WriteCode translates a [Storage] error code into the code for clients. Transient failures become codes after which
+// clients retry, on this broker or on the next coordinator.
 func WriteCode(code protocol.ErrorCode) protocol.ErrorCode {
 	switch code {
 	case protocol.ErrUnknownTopicOrPartition, protocol.ErrNotEnoughReplicas, protocol.ErrNotEnoughReplicasAfterAppend, protocol.ErrRequestTimedOut:

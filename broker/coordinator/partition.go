@@ -18,9 +18,10 @@ const (
 	resigned
 )
 
-// Partition is one partition of the topic that this broker leads: a machine behind a lock, and the queues of what the
-// machine wants done. A partition goes from loading to active and to resigned. It goes back to loading if the machine asks for
-// that after a failed write. When this broker leads the partition again later, that is another Partition.
+// Partition is a partition of the internal topic that this broker leads. It consists of a machine behind a lock, and
+// queues for the actions that the machine returns. Its status goes from loading to active to resigned. It returns to
+// loading if the machine requests a reload after a failed write. If this broker later leads the partition again, a new
+// Partition is created.
 type Partition[M Machine[W], W Write] struct {
 	runtime *Runtime[M, W]
 	id      int32
@@ -31,8 +32,8 @@ type Partition[M Machine[W], W Write] struct {
 
 	mu         sync.Mutex
 	status     status
-	machine    M     // Invariant: while active, all that it was loaded from is replicated
-	hasMachine bool  // also before that, for Look
+	machine    M     // Invariant: while active, all records that it was loaded from are replicated
+	hasMachine bool  // already set while waiting for that replication; see Look
 	deferred   []any // events that came while loading and must not be lost
 
 	queue     []W // writes that are not appended yet
@@ -42,7 +43,7 @@ type Partition[M Machine[W], W Write] struct {
 	replies   []func()
 	working   bool // Invariant: one goroutine at a time works on the queues, see work
 
-	builder protocol.BatchBuilder // with batch: of the append under way
+	builder protocol.BatchBuilder // builds the batch below for the current append
 	batch   []byte
 }
 
@@ -87,7 +88,8 @@ func (p *Partition[M, W]) Do(event any) protocol.ErrorCode {
 	return protocol.None
 }
 
-// tell is Do for an event that must not be lost. While the partition is loading the event is kept.
+// tell is like Do, for an event that must not be lost. If the partition is loading, the event is queued until it is
+// active.
 func (p *Partition[M, W]) tell(event any) {
 	for p.Do(event) == protocol.ErrCoordinatorLoadInProgress {
 		p.mu.Lock()
@@ -102,9 +104,9 @@ func (p *Partition[M, W]) tell(event any) {
 	}
 }
 
-// Look calls f with the machine, which f must not change. While the partition waits for its replicas f already sees what has
-// been read, so that administrators are not without information for as long as other brokers are away. Nothing that a client
-// acts on may come from it.
+// Look calls f with the machine, which f must not modify. It also works while the loaded state is still waiting for
+// replication, so that administrators can inspect it even when other brokers are down. For that reason, nothing that a
+// client acts on may be derived from it.
 func (p *Partition[M, W]) Look(f func(M)) protocol.ErrorCode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,7 +117,7 @@ func (p *Partition[M, W]) Look(f func(M)) protocol.ErrorCode {
 	return protocol.None
 }
 
-// queueLocked queues what a machine wants done, for work.
+// queueLocked queues a machine's actions. The method work executes them.
 func (p *Partition[M, W]) queueLocked(a Actions[W]) {
 	p.queue = append(p.queue, a.Writes...)
 	p.effects = append(p.effects, a.Effects...)
@@ -128,14 +130,16 @@ func call(list []func()) {
 	}
 }
 
-// maxRounds is how long one goroutine works on the queues before another one continues.
+// maxRounds is how many rounds one goroutine works on the queues before it hands over to another.
 const maxRounds = 8
 
-// work empties the queues. If another goroutine is already doing that, work returns at once, because that goroutine takes the
-// new actions too. So an effect or an append that ends at once does not make the stack deeper.
+// work processes the queues until they are empty. If another goroutine is already doing so, work returns immediately,
+// because that goroutine also picks up the new actions. This also keeps an effect or append that completes synchronously
+// from causing recursion.
 //
-// It is called by the goroutine that handles a client's request and then reads the next one. While other clients write all the
-// time, the queues may never be empty, so a goroutine of the runtime continues after some rounds.
+// work is usually called by a connection's goroutine, which must get back to reading its client's next request. Under
+// constant writes from other clients the queues may never become empty, so after maxRounds it hands over to a goroutine of
+// the runtime.
 func (p *Partition[M, W]) work() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,7 +198,7 @@ func (p *Partition[M, W]) appendLocked() bool {
 	defer p.mu.Lock()
 	maxBytes := r.opts.Storage.MaxBatchBytes(p.id)
 	p.mu.Lock()
-	if p.status != active { // it has resigned while the lock was released, and has failed the writes
+	if p.status != active { // it resigned while the lock was released, which failed the queued writes
 		p.mu.Unlock()
 		return true
 	}
@@ -289,8 +293,8 @@ func (p *Partition[M, W]) appended(offset int64, err error) {
 	p.work()
 }
 
-// failLocked gives an error to all unfinished writes, and to those that the machine returns because of that. It returns the
-// answers.
+// failLocked fails all unfinished writes with err, including any new writes that the machine returns in response. It
+// returns the resulting replies.
 func (p *Partition[M, W]) failLocked(err error) (replies []func()) {
 	unfinished := slices.Concat(p.inFlight, p.queue)
 	for len(unfinished) > 0 {
@@ -301,7 +305,7 @@ func (p *Partition[M, W]) failLocked(err error) (replies []func()) {
 	return replies
 }
 
-// forgetLocked drops the machine and what it wants done. Answers that are queued are still given.
+// forgetLocked drops the machine and its queued writes and effects. Queued replies are still sent.
 func (p *Partition[M, W]) forgetLocked(next status) {
 	var none M
 	p.status, p.machine, p.hasMachine = next, none, false

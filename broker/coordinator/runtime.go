@@ -42,7 +42,7 @@ type Runtime[M Machine[W], W Write] struct {
 	closed     bool          // Invariant: nothing is added to running after that
 	loading    int           // attempts to load that are under way or about to begin
 	loaded     chan struct{} // closed while loading is 0
-	news       loadNews      // since loading was 0
+	news       loadNews      // what was loaded since the count of attempts was last 0
 }
 
 // Stats are counters since the start, and the number of partitions now.
@@ -93,7 +93,7 @@ func (r *Runtime[M, W]) Go(f func(ctx context.Context)) bool {
 	return true
 }
 
-// Every sends an event to all partitions again and again.
+// Every sends event to all partitions at the given interval.
 func (r *Runtime[M, W]) Every(interval time.Duration, event any) {
 	send := func() {
 		for _, p := range r.Partitions() {
@@ -124,8 +124,8 @@ func (r *Runtime[M, W]) Idle() bool {
 	})
 }
 
-// BecomeLeader starts to load a partition. Until that is done its keys answer COORDINATOR_LOAD_IN_PROGRESS. A repeated call
-// keeps the state and goes on in the newer epoch.
+// BecomeLeader starts loading a partition. Until the load is done, requests for its keys get COORDINATOR_LOAD_IN_PROGRESS.
+// A repeated call keeps the state and continues in the newer epoch.
 func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,8 +144,8 @@ func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 	r.running.Go(p.load)
 }
 
-// Resign forgets a partition and answers its waiting requests with NOT_COORDINATOR. An epoch older than that of
-// BecomeLeader is ignored; -1 always counts.
+// Resign drops a partition and answers its waiting requests with NOT_COORDINATOR. The call is ignored if leaderEpoch is
+// older than the epoch passed to BecomeLeader. A leaderEpoch of -1 is never ignored.
 func (r *Runtime[M, W]) Resign(partition, leaderEpoch int32) {
 	r.mu.Lock()
 	p := r.partitions[partition]
@@ -257,7 +257,8 @@ func (r *Runtime[M, W]) Stats() Stats {
 	return s
 }
 
-// Limiter allows one warning in ten seconds. What cannot be written is often tried again, for as long as other brokers are away.
+// Limiter allows one warning every ten seconds. Failed writes are often retried for as long as other brokers are down,
+// which would otherwise flood the log.
 type Limiter struct{ last atomic.Int64 }
 
 // Allow reports whether to log a warning now.

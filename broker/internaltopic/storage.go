@@ -120,8 +120,9 @@ func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement
 	}()
 }
 
-// when is [replication.Partition.When], and goes on in the next leader epoch if this broker leads the partition in that too. The
-// log is then still the same, so the records are in it. After two epochs or more another broker may have led in between.
+// when is like [replication.Partition.When], but keeps waiting if this broker also leads the partition in the very next
+// leader epoch. The log is unchanged in that case, so it still has the records. If the epoch has advanced by two or more,
+// another broker may have been the leader in between.
 func when(p *replication.Partition, ack replication.Acknowledgement, done func(error)) {
 	p.When(ack, func(err error) {
 		if errors.Is(err, protocol.ErrNotLeaderOrFollower) {

@@ -17,9 +17,9 @@ const (
 	failuresToldAtOnce = 2000
 )
 
-// failedReplicas returns the replicas whose logs this broker cannot read or write, and which the controller has to replace
-// one by one. isTold reports whether the controller already learns of a replica in dir from the list of failed
-// directories. Such replicas are left out.
+// failedReplicas returns the replicas whose logs this broker cannot read or write, and which must be reported to the
+// controller individually. It omits those for which isTold returns true, meaning that the list of failed directories
+// already covers them.
 func failedReplicas(replicas *replication.Manager, isTold func(p *replication.Partition, dir string) bool) []protocol.TopicPartition {
 	var failed []failedReplica
 	for p := range replicas.Failed() {
@@ -35,19 +35,20 @@ func failedReplicas(replicas *replication.Manager, isTold func(p *replication.Pa
 // failedReplica is a replica in sync whose log this broker cannot read or write.
 type failedReplica struct {
 	protocol.TopicPartition
-	othersInSync, others bool // replicas of the partition
+	othersInSync, others bool // whether the partition has other in-sync replicas, and any other replicas
 }
 
-// firstToReplace returns as many replicas as a heartbeat may name. Those that another in-sync replica can replace come first. The
-// controller takes them out of the ISR, and the next heartbeat names others in their place. Replicas without a successor stay in the
-// ISR for as long as they have failed. If they came first, they could keep all others from being named. Otherwise the order is fixed,
-// so that each heartbeat names the same ones: the controller takes a replica that is no longer named for one that works again.
+// firstToReplace selects the failed replicas to report in one heartbeat, up to the given number. Replicas with another
+// in-sync replica come first. The controller removes those from the ISR, which makes room for others in the next
+// heartbeat. A replica without a successor stays in the ISR for as long as it is down, so if such replicas came first,
+// they could crowd out all others forever. Apart from that the order is deterministic, so that each heartbeat reports the
+// same replicas: the controller assumes that a replica has recovered when it is no longer reported.
 func firstToReplace(failed []failedReplica, most int) []protocol.TopicPartition {
 	rank := func(r *failedReplica) int {
 		switch {
 		case r.othersInSync:
 			return 0
-		case r.others: // for an unclean election
+		case r.others: // an unclean election could replace it
 			return 1
 		}
 		return 2

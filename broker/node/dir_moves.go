@@ -83,8 +83,8 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 // To continue the old copy, the broker would first have to compare it with the current log, which takes about as long as
 // copying.
 //
-// If the controller sends commands, this broker has no replicas before the first command. Their moves wait for it, and
-// resume is called again after it.
+// If the controller sends commands, this broker has no replicas until the first command arrives. Their moves are skipped
+// until then, and resume is called again after the command.
 func (m *dirMoves) resume() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
@@ -198,8 +198,8 @@ func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future 
 	return ctx.Err()
 }
 
-// keepDurable flushes the future log if the current log has more on disk. Producers may have got an acknowledgement that
-// says that their records are on disk.
+// keepDurable flushes the future log if the current log has synced more records than it has. Producers may already have
+// been told that those records are on disk.
 func keepDurable(current, future *log.Log) error {
 	if !future.IsLessDurableThan(current) {
 		return nil
@@ -230,8 +230,9 @@ func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
 		data.Region.Release()
 	}
 	if current.Truncations() != truncations {
-		// What was read may follow other records than those of the future log. Once it is appended, the last leader
-		// epochs of both logs agree, and TruncateDiverging would find nothing.
+		// The log was truncated, so the batches just read may not continue the records in the future log. Discard them. If
+		// they were appended, the last leader epochs of both logs would agree and TruncateDiverging could no longer detect
+		// the difference.
 		return copyStep(current, future, buf[:0])
 	}
 	if err != nil || len(buf) == 0 {

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// leaveInterval is how often a broker that is to stop looks whether it can.
+	// leaveInterval is how often a stopping broker checks whether it can safely stop.
 	leaveInterval = 500 * time.Millisecond
-	// controllerPatience is how long a broker that is to stop stays although no controller answers.
+	// controllerPatience is how long a stopping broker keeps waiting if no controller responds.
 	controllerPatience = 10 * time.Second
 )
 
-// awaitOthers delays the stop of this broker while other replicas of its partitions are not in sync and the partitions
-// would become unavailable without it. So tools that replace brokers one after the other, such as Kubernetes, never have two
-// away, even if they do not check the others. It returns after barnabas.shutdown.wait.ms, and at once if all other brokers
-// are to stop too.
+// awaitOthers delays this broker's shutdown while stopping would make partitions unavailable because their other replicas
+// are out of sync. Tools that replace brokers one at a time, such as Kubernetes, therefore never take two down at once,
+// even if they do not check the other brokers. It gives up after barnabas.shutdown.wait.ms, and returns immediately if all
+// other brokers are stopping too.
 func (n *Node) awaitOthers(ctx context.Context) {
 	patience := n.Config().Broker().Network.ShutdownWait
 	if patience <= 0 {
@@ -45,7 +45,8 @@ func (n *Node) awaitOthers(ctx context.Context) {
 		if err == nil {
 			answered = time.Now()
 		}
-		// Without a controller there is no telling whether the others are to come back. That is so when a whole cluster is removed.
+		// Without a controller it is unknown whether the other brokers will return. That happens when a whole cluster is
+		// being shut down.
 		if result.OthersLeave || time.Since(answered) > controllerPatience {
 			return
 		}
@@ -58,8 +59,8 @@ func (n *Node) awaitOthers(ctx context.Context) {
 	}
 }
 
-// neededFor returns a partition that becomes unavailable for producers with acks=all if a broker stops now, and that stays
-// available if the broker stops once all other replicas are in sync.
+// neededFor returns a partition for which it is worth delaying the broker's shutdown: the partition would become
+// unavailable to acks=all producers if the broker stopped now, but not if all other replicas were in sync.
 func neededFor(image *metadata.Image, broker int32, minISR func(topic string) int) (protocol.TopicPartition, bool) {
 	for t := range image.Topics() {
 		for i, p := range t.Partitions {

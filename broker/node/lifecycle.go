@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// heartbeatRetryInterval is the pause between heartbeats while the broker waits for the
-	// controller's consent to serve or to stop.
+	// heartbeatRetryInterval is the pause between heartbeats while the broker waits for the controller's permission to
+	// serve or to stop.
 	heartbeatRetryInterval = 50 * time.Millisecond
-	// shutdownPatience bounds the wait for that consent to stop.
+	// shutdownPatience limits the wait for the permission to stop.
 	shutdownPatience = 20 * time.Second
 	// handOverPatience bounds the wait for followers to copy what a stopping broker has.
 	handOverPatience = 3 * time.Second
@@ -98,7 +98,7 @@ func (n *Node) finalizeFeatures(ctx context.Context) {
 	var updates []metadata.FeatureUpdate
 	for _, f := range n.opts.Features {
 		if f.Name == "eligible.leader.replicas.version" || f.Name == "kraft.version" {
-			continue // so that earlier versions of this program, which do not know them, can be in the cluster
+			continue // older versions of this program lack these features and could not join
 		}
 		updates = append(updates, metadata.FeatureUpdate{Name: f.Name, Level: f.Max, Upgrade: metadata.FeatureUpgradeOnly})
 	}
@@ -213,7 +213,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Done) }) }
 
 func (n *Node) keepAlive(ctx context.Context) {
-	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval) // Apache Kafka takes 0 too
+	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval) // Apache Kafka accepts 0 too
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var refused, fenced request.RetryLog
@@ -240,9 +240,9 @@ func (n *Node) keepAlive(ctx context.Context) {
 	}
 }
 
-// Resign hands over the leaderships of this broker before it stops. It returns when all other brokers know the new
-// leaders, or at once if no other broker is alive. It gives up after shutdownPatience. Before that it may wait until it can be
-// away; see awaitOthers.
+// Resign hands over this broker's leaderships before it stops. It returns when all other brokers know the new leaders, or
+// immediately if no other broker is alive. It gives up after shutdownPatience. Before the hand-over it may wait for other
+// replicas to catch up; see awaitOthers.
 func (n *Node) Resign(ctx context.Context) {
 	if !n.opts.Clustered || !n.opts.Ready() || !n.Config().Broker().Network.ControlledShutdownEnable {
 		return

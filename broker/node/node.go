@@ -29,7 +29,7 @@ type Node struct {
 	moves       *dirMoves
 	incarnation protocol.UUID
 	epoch       atomic.Int64 // epoch of the registration
-	leaving     atomic.Bool  // the broker hands over what it leads, or has done so, and stops
+	leaving     atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
 	// dirsAssigned is the last image for which AssignDirs had nothing to tell the controller. It is nil if AssignDirs has
 	// to check the replicas again, for example after one was moved.
 	dirsAssigned atomic.Pointer[metadata.Image]

@@ -21,7 +21,8 @@ func (c Connection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg.Fetc
 	if err := c.LowerVersion(r); err != nil {
 		return nil, err
 	}
-	if r.Version < 15 { // older versions have the follower's id in another field, and Apache's brokers refuse the newer one there
+	// Older versions carry the follower's id in ReplicaID, and Apache Kafka rejects them if ReplicaState is set.
+	if r.Version < 15 {
 		r.ReplicaID, r.ReplicaState = r.ReplicaState.ID, kmsg.NewFetchRequestReplicaState()
 	}
 	response, err := c.RequestReusing(ctx, r)

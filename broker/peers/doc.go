@@ -1,3 +1,3 @@
-// Package peers sends requests to the other brokers of the cluster: those of a follower to its
-// leader ([Connection]), and those of coordinators, many of which go into one request ([Sender]).
+// Package peers sends requests to the other brokers of the cluster. A follower fetches from its leader over a
+// [Connection]. Coordinators use a [Sender], which combines many items into one request.
 package peers

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// OffsetSearch finds the first offset at or after a timestamp in a partition that any broker may
-// lead, or the partition's end if there is none. Done is called once.
+// OffsetSearch is a search for the first offset at or after a timestamp, in a partition that any broker may lead. If there
+// is no such record, the result is the partition's end offset. Done is called once.
 type OffsetSearch struct {
 	Partition protocol.TopicPartition
 	Timestamp int64 // or one of the special timestamps of ListOffsets

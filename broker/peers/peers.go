@@ -60,7 +60,7 @@ func (p *Peers) ConnectFor(ctx context.Context, id int32, who interbroker.Repres
 	})
 }
 
-// DialFor is ConnectFor for a Kafka client that sends the requests.
+// DialFor is like ConnectFor, but returns the raw connection for use by a Kafka client library.
 func (p *Peers) DialFor(ctx context.Context, id int32, who interbroker.Represented) (conn net.Conn, err error) {
 	_, err = p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
 		conn, err = d.DialFor(ctx, address, who)

@@ -16,7 +16,8 @@ type SenderOptions[T any] struct {
 	Request func([]T) kmsg.Request
 	// Answer handles the response, or the error if there is none. It must finish every item.
 	Answer func([]T, kmsg.Response, error)
-	// Together reports whether an item may go into one request with those before it, which are at least one; nil: always.
+	// Together reports whether next may share a request with the items already taken, of which there is at least one. If
+	// Together is nil, any items may share a request.
 	Together func(taken []T, next *T) bool
 }
 

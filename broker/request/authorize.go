@@ -18,8 +18,8 @@ type Right struct {
 	Resource  acl.ResourceType
 }
 
-// Rights lists, by API key, every right that the API's handler may ask for. All other rights are refused, so the table of
-// APIs cannot list less than the handlers use.
+// Rights lists, by API key, every right that the API's handler may check. A check for any other right is denied, so an
+// incomplete entry in the table of APIs cannot go unnoticed.
 type Rights [server.MaxAPIKey][]Right
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster's secret.
@@ -53,7 +53,7 @@ func (c *Context) Decide(r *server.Request, op acl.Operation, resource acl.Resou
 	return c.decide(r, op, resource)
 }
 
-// DecideAny is Decide for at least one resource of a type.
+// DecideAny is like Decide, but asks whether op is allowed on at least one resource of the given type.
 func (c *Context) DecideAny(r *server.Request, op acl.Operation, t acl.ResourceType) acl.Decision {
 	if !c.listed(r, op, t) {
 		return acl.Decision{}
@@ -71,9 +71,9 @@ func (c *Context) decide(r *server.Request, op acl.Operation, resource acl.Resou
 	return ClientOf(r).decisions.Authorize(c.ACLs, r.Session.Principal, r.Session.Host, op, resource)
 }
 
-// decideByProof decides if the cluster has a secret (barnabas.cluster.secret). A node that has proved that it knows the
-// secret may do everything. Apache's brokers get the same rights as super users. All other clients are refused
-// ClusterAction, whatever the ACLs say.
+// decideByProof makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node
+// that has proved that it knows the secret may do everything, as Apache Kafka's brokers may by being super users. All
+// other clients are denied ClusterAction, regardless of ACLs.
 func (c *Context) decideByProof(r *server.Request, op acl.Operation) (d acl.Decision, decided bool) {
 	if !c.ByProof {
 		return d, false
@@ -89,8 +89,8 @@ func (c *Context) listed(r *server.Request, op acl.Operation, t acl.ResourceType
 			return true
 		}
 	}
-	// This is a fault of the broker, but a client can cause it for each partition that it names, so the log line is
-	// limited.
+	// This is a bug in the broker, but a client can trigger it once for each partition in a request, so the log line is
+	// rate-limited.
 	if skipped, ok := c.Refusals.Say("", "unlisted right", r.API.Name+" "+op.String(), time.Now()); ok {
 		c.Logger.Error("a handler asked for an authorization that its row does not list", "api", r.API.Name,
 			"operation", op.String(), "resource", t.String(), "repeated", skipped)
@@ -134,8 +134,8 @@ func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, a
 	}
 }
 
-// grantCommand returns the command that would allow a client's request, or "" if no ACL allows only that. The client
-// chooses the names, and in an ACL * stands for every name.
+// grantCommand returns the command that would allow a client's request. It returns "" if the principal or resource is
+// named *. The client chooses these names, and an ACL for * would allow far more than this request.
 func grantCommand(a *acl.Action, d acl.Decision) string {
 	if d.Reason != acl.MatchingACL && (strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard) {
 		return ""

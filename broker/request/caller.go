@@ -17,7 +17,7 @@ type Caller struct {
 	Host       netip.Addr
 	Listener   string
 	Connection uint64
-	API        string // what it asks for, for logs
+	API        string // the name of the operation, for logs
 }
 
 // May reports whether the caller may do op to a resource. A refusal is logged and recorded.
@@ -30,7 +30,7 @@ func (c *Caller) May(op acl.Operation, resource acl.Resource) bool {
 	return d.Allowed
 }
 
-// Sees is May without the log line and the audit event. Answers leave out what the caller may not see.
+// Sees is like May, but does not log or audit a denial. It is used to filter responses to what the caller may see.
 func (c *Caller) Sees(op acl.Operation, resource acl.Resource) bool {
 	return c.decide(op, resource).Allowed
 }
@@ -45,8 +45,8 @@ func (c *Caller) IsSuper() bool {
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }
 
-// MayAsSuper reports whether the caller may do something that no ACL can allow. It logs and records a refusal, in which
-// what names the resource. In a dry run of the ACLs it then still reports true.
+// MayAsSuper reports whether the caller may do something that is reserved for super users. A denial is logged and audited,
+// with the argument what as the resource name. In an ACL dry run the denial is recorded, but MayAsSuper returns true.
 func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	if c.IsSuper() {
 		return true

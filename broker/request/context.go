@@ -34,7 +34,7 @@ type Context struct {
 	ACLs     *acl.StandardAuthorizer // Access, if it is one that has ACLs; else nil
 	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
 	Audit    *audit.Log              // nil if there is none
-	Refusals audit.Repeats           // bounds the lines of our own log about refusals
+	Refusals audit.Repeats           // rate-limits log lines about denials
 	// OnRefusal is called for each refusal of an authorizer, in the goroutine of the request. It may be nil.
 	OnRefusal func(acl.Action, acl.Decision)
 }

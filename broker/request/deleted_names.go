@@ -5,8 +5,9 @@ import "sync"
 // deletedNamesMax bounds DeletedNames: with more deletions than this, the oldest are forgotten.
 const deletedNamesMax = 1024
 
-// DeletedNames are the names of topics that were deleted and not created again since. A client that asks for the metadata of such a
-// topic most likely knew the old one. The first answer tells it that the topic is gone, as Apache's does, before it sees a new topic of that name.
+// DeletedNames holds the names of topics that were deleted and have not been created again. A client that requests
+// metadata for such a topic most likely knew the old topic. As in Apache Kafka, the first response tells it that the topic
+// is gone, before it can see a new topic with the same name.
 type DeletedNames struct {
 	mu    sync.Mutex
 	names map[string]struct{}

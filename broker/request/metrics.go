@@ -30,10 +30,10 @@ func (m *Metrics) CountProduces(p *replication.Partition, requests int) {
 	p.Traffic.Produces.Add(int64(requests))
 }
 
-// CountFailedProduce counts a failed append if Apache Kafka would count it. Alerts rely on the
-// rule that a restart or an election counts nothing.
+// CountFailedProduce counts a failed append if Apache Kafka would count it. Alerts rely on restarts and leader elections
+// not increasing this counter.
 func (m *Metrics) CountFailedProduce(p *replication.Partition, err error) {
-	var shape *protocol.ShapeError // found before the log is asked
+	var shape *protocol.ShapeError // malformed requests are rejected before they reach the log
 	if errors.As(err, &shape) {
 		return
 	}

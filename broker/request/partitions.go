@@ -18,7 +18,7 @@ func (c *Context) Hosted(topic string, n int32) (*replication.Partition, error) 
 // exists, NOT_LEADER_OR_FOLLOWER sends the client back to the metadata. If it does not, the client gives up.
 func (c *Context) WhyNotHosted(topic string, n int32) error {
 	if c.Deleted.Has(topic) {
-		return protocol.ErrUnknownTopicOrPartition // replicas end before all brokers have the metadata without the topic
+		return protocol.ErrUnknownTopicOrPartition // the replicas stop before every broker's metadata drops the topic
 	}
 	if c.Image().Partition(protocol.TopicPartition{Topic: topic, Partition: n}) != nil {
 		return protocol.ErrNotLeaderOrFollower

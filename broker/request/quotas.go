@@ -81,7 +81,7 @@ func Mutate(r *server.Request, strictFrom int16, partitions int) error {
 	return nil
 }
 
-// Unmutate gives back the charge and the throttle time of Mutate for partitions that were refused after it.
+// Unmutate refunds what Mutate charged for partitions that were later rejected, and recomputes the throttle time.
 func Unmutate(r *server.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
@@ -102,7 +102,7 @@ func MayCreate(r *server.Request, partitions int) bool {
 	return ok
 }
 
-// NotCreated gives back the charge of MayCreate for topics that were not created after it.
+// NotCreated refunds what MayCreate charged for topics that were then not created.
 func NotCreated(r *server.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions > 0 && c.Context.Quotas.Limits().Any(quota.ControllerMutation) {

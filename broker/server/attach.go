@@ -8,13 +8,15 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Represented is a client on whose behalf another part of the process, or another broker, sends requests. It has
-// authenticated there. Its requests have the same rights, quotas and audit events as those of a connected client.
+// Represented is a client on whose behalf another part of this process, or another broker, sends requests. The client has
+// already authenticated with that sender. Its requests get the same rights, quotas and audit events as those of a directly
+// connected client.
 type Represented struct {
 	Principal auth.Principal
 	Address   netip.Addr // the client's own
-	Listener  string     // where it has authenticated
-	// Endpoints is the name of the listener whose addresses the client is told, because Listener speaks another protocol.
+	Listener  string     // the listener on which it authenticated
+	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field above
+	// because that listener does not speak the Kafka protocol.
 	Endpoints string
 }
 
@@ -32,8 +34,8 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 	return near, nil
 }
 
-// Represent makes all later requests of the connection those of a represented client. Only a handler may call it, before
-// it returns, and no other request may be under way.
+// Represent attributes all later requests on the connection to a represented client. It may be called only by a handler,
+// before that handler returns, and with no other request in flight.
 func (c *Conn) Represent(r Represented) {
 	c.session.Store(&Session{Principal: r.Principal, Host: r.Address, Listener: r.listener(c.server)})
 }

@@ -39,7 +39,7 @@ func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
 		return err
 	}
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-		return nil // has no answer
+		return nil // acks=0 gets no response
 	}
 	resp := req.ResponseKind()
 	resp.SetVersion(h.Version)

@@ -20,7 +20,7 @@ type Authenticator interface {
 	// Gate returns the options of SASL authentication, nil on a listener without SASL.
 	Gate() *auth.GateOptions
 	// AnonymousPrincipal returns the principal of a client that has not authenticated. byAddress reports whether the
-	// client's address has decided it.
+	// principal was chosen by the client's address.
 	AnonymousPrincipal(address netip.Addr) (p auth.Principal, byAddress bool)
 	// TokenExists reports whether a delegation token still exists. The server calls it after a client has authenticated
 	// by the token.

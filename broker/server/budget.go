@@ -2,15 +2,15 @@ package server
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// MaxRepeated is the size in bytes past which a response has nothing twice.
+// MaxRepeated is the response size, in bytes, above which duplicate items in a request are no longer answered.
 const MaxRepeated = 1 << 20
 
-// ErrRepeated refuses what a request names again after its response has grown past MaxRepeated.
+// ErrRepeated is the error for a duplicate item in a request whose response has already grown past MaxRepeated.
 var ErrRepeated error = protocol.Errorf(protocol.ErrInvalidRequest, "The request names this again, and the answer is large already.")
 
-// Budget counts what a response has cost so far. A small request can name one large thing many times. Like Apache Kafka,
-// the broker answers each repetition, but only until the response is large. The zero value is ready to use. A Budget is
-// not safe for concurrent use.
+// Budget tracks how much a response has cost so far. A small request can name the same large item many times. Like Apache
+// Kafka, the broker answers each duplicate, but only until the response becomes large. The zero value is ready to use. A
+// Budget is not safe for concurrent use.
 type Budget struct {
 	spent int
 	named map[any]struct{}
@@ -22,8 +22,8 @@ func (b *Budget) Spend(bytes int) { b.spent += bytes }
 // Full reports whether the response has grown past MaxRepeated.
 func (b *Budget) Full() bool { return b.spent > MaxRepeated }
 
-// Refuses notes that the request names a thing, which must be comparable. It reports whether to refuse the thing with
-// ErrRepeated, because the request has named it before and the response has grown past MaxRepeated.
+// Refuses records that the request names an item, which must be a comparable value. It reports whether to reject the item
+// with ErrRepeated, which is the case if the request has named it before and the response has grown past MaxRepeated.
 func (b *Budget) Refuses(thing any) bool {
 	if _, again := b.named[thing]; again {
 		return b.Full()

@@ -24,9 +24,9 @@ type buffer struct {
 
 var freeBuffers = sync.Pool{New: func() any { return &buffer{bytes: make([]byte, bufferSize)} }}
 
-// bufferPool limits the buffers that the connections of a server hold. A client that reads its responses needs one for a
-// moment. A client that keeps sending requests and reads no responses needs two or three for as long as it likes. When
-// the pool is exhausted, connections allocate small buffers for reading, and hold few responses.
+// bufferPool limits the number of buffers that a server's connections hold. A client that reads its responses needs a
+// buffer only briefly. A client that keeps sending requests without reading responses can hold two or three indefinitely.
+// When the pool is exhausted, connections allocate small read buffers and queue fewer responses.
 type bufferPool struct{ left atomic.Int64 }
 
 // get returns a buffer, or nil if the pool is exhausted.

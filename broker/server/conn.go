@@ -23,9 +23,9 @@ const (
 	// maxUnsent bounds the bytes of one connection's answers that wait for its socket. Above it nothing more is read
 	// from the connection.
 	maxUnsent = 1 << 20
-	// maxUnsentMemory bounds the bytes of answers that one connection holds in memory: those that wait for the socket,
-	// without regions of log files, and those that wait for an earlier answer. It is a little less than a buffer, so
-	// that they mostly fit one together with the answer that exceeds the bound.
+	// maxUnsentMemory limits the bytes of responses that one connection holds in memory. That includes responses waiting
+	// for the socket or for an earlier response, but not regions of log files. The limit is slightly less than bufferSize,
+	// so that these responses and the one that crosses the limit usually fit into a single buffer.
 	maxUnsentMemory = bufferSize - 8<<10
 	// scarceUnsentMemory replaces maxUnsentMemory while the pool of buffers is exhausted.
 	scarceUnsentMemory = smallBufferSize / 2
@@ -38,14 +38,15 @@ type Session struct {
 	Host          netip.Addr // the peer's address
 	Listener      *Listener
 	TokenID       string // of the delegation token that the client authenticated with; else ""
-	Authenticated bool   // by SASL or a certificate; not by an address or by nothing
+	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
 }
 
 // Conn is one client connection.
 //
-// One goroutine reads it and begins the requests in the order in which they arrive. Handlers may answer later, from
-// other goroutines and in any order. Responses are sent in the order of the requests, as Kafka clients expect: an answer
-// waits in the queue until all earlier ones are ready, moves to out, and is sent by writeLoop.
+// One goroutine reads from the connection and starts the requests in the order in which they arrive. Handlers may respond
+// later, from other goroutines and in any order. Responses are sent in request order, as Kafka clients expect: a response
+// waits in the queue until all earlier ones are ready, is then moved to the output buffer (Conn.out), and is sent by
+// writeLoop.
 //
 // Lock order: Conn.mu is a leaf; nothing is called with it held.
 type Conn struct {
@@ -63,26 +64,30 @@ type Conn struct {
 	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
 
 	gate            *auth.Gate           // of a SASL listener; used by the reading goroutine alone
-	hasProcessor    bool                 // for a step of the authentication; used by the reading goroutine alone
-	authTimer       Timer                // the deadline of the authentication; after a failure or the last answer, of the next step to close
+	hasProcessor    bool                 // holds a processor slot, see acquireProcessor; used by the reading goroutine alone
+	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool          // authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
 	lingers         atomic.Bool          // the client gets time to read the last response, see linger
 	waiting         unauthenticatedEntry // guarded by Server.unauthenticated.mu
 	charged         int                  // bytes of buf that count against the memory limit of unauthenticated clients
 
-	session    atomic.Pointer[Session]
-	mutedUntil atomic.Int64 // no request is begun until then, because of a quota; nanoseconds since Server.started; 0: not muted
+	session atomic.Pointer[Session]
+	// mutedUntil is the time until which a quota keeps new requests from starting, in nanoseconds since Server.started. It
+	// is 0 if the connection is not muted.
+	mutedUntil atomic.Int64
 	lastActive atomic.Int64 // server's coarse clock, seconds; for connections.max.idle.ms
 
 	// Used by the reading goroutine alone.
-	buffer       *buffer
-	buf          []byte // what is being parsed: of buffer, or allocated for a large frame or because the pool is exhausted
-	start        int    // buf[start:end] has been read and not been parsed
+	buffer *buffer
+	// buf holds the bytes being parsed. It is normally the pooled buffer above, but is allocated separately for a large
+	// frame or when the pool is exhausted.
+	buf          []byte
+	start        int // buf[start:end] has been read and not been parsed
 	end          int
-	clientID     string // of the last request: most connections have one
-	largestFrame int    // size of the largest whole frame so far; makeRoom gives the client that much at once
-	received     func() // returns the memory that admitArrival took for a large request; nil if it took none
+	clientID     string // of the last request; cached because it rarely changes
+	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
+	received     func() // releases the memory that admitArrival reserved; nil if there is none
 	readFn       func(fd uintptr) bool
 	readN        int
 	readErr      error
@@ -90,22 +95,22 @@ type Conn struct {
 	readAt       time.Time
 	slowRequest  slowRequest
 
-	ending atomic.Bool // no further request is begun, because one of them closes the connection
+	ending atomic.Bool // a request is closing the connection, so no further request starts
 
-	send sender // used by the goroutine that has set writing
+	send sender // used only by the goroutine that has set the writing flag
 
 	mu       sync.Mutex
 	room     sync.Cond // on mu: fewer requests in flight, fewer unsent bytes, or closed
 	head     *Request  // the oldest request whose answer has not moved to out
 	tail     *Request
 	inFlight int
-	inline   *Request // the request whose handler the reading goroutine is in
+	inline   *Request // the request whose handler is running on the reading goroutine
 	out      output   // answers in order, not yet taken by a writer
 	spare    output   // the writer's other buffer
 	writing  bool     // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64    // when the client last took some bytes, by the server's coarse clock; valid while writing
-	unsent   int      // bytes in out and with the writer
-	held     int      // bytes in memory: of out, with the writer, and of answers in the queue that are ready
+	sent     int64    // coarse time of the last write progress; valid while a writer is active
+	unsent   int      // bytes in the output buffer or being written
+	held     int      // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp   *Request // the request that closes the connection, after the answers before it are sent; nil if none does
 	closed   bool
 }
@@ -190,8 +195,8 @@ func badFrame(format string, args ...any) error {
 	return &badFrameError{fmt.Sprintf(format, args...)}
 }
 
-// readLoop reads and begins requests until the connection ends. The outer loop waits for bytes. The inner loop begins
-// every request that has arrived whole; then flush sends the answers that are ready in one write.
+// readLoop reads and starts requests until the connection ends. The outer loop waits for bytes. The inner loop starts
+// every request that has arrived completely. After that, flush sends all ready responses in one write.
 func (c *Conn) readLoop() error {
 	for {
 		if err := c.fillMeasured(); err != nil {
@@ -200,7 +205,7 @@ func (c *Conn) readLoop() error {
 		c.readAt = time.Now()
 		for {
 			if !c.hasFrame() {
-				c.handler.Flush() // the next frame may move what it has in the buffer
+				c.handler.Flush() // held-back requests point into the buffer, which nextFrame may move
 			}
 			frame, err := c.nextFrame()
 			if err != nil {
@@ -238,8 +243,8 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// fillMeasured is fill, and measures how fast the rest of a request arrives. The connection counts as active only when a
-// request has arrived whole, or as much of it as even a slow client must send.
+// fillMeasured calls fill and measures how fast a partially received request is arriving. The connection counts as active
+// only when a request is complete, or when enough of it has arrived to meet minRequestRate.
 func (c *Conn) fillMeasured() error {
 	have := c.end - c.start
 	if have == 0 {
@@ -291,8 +296,8 @@ func (c *Conn) refuseFrame(err error) error {
 	return c.discard()
 }
 
-// discard reads and drops what arrives until the connection is closed. A request before has decided to close it, so
-// later ones are not begun.
+// discard reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close
+// the connection, so that later requests are not started.
 func (c *Conn) discard() error {
 	if err := c.flush(); err != nil {
 		return err

@@ -28,8 +28,8 @@ var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.E
 // errTokenGone refuses a login by a delegation token that was removed during the login.
 var errTokenGone = errors.New("the delegation token has been removed meanwhile")
 
-// beginAuthentication prepares the connection for requests as its listener demands. It does the TLS handshake now. For
-// SASL it creates the gate, which the reading goroutine then asks about each frame.
+// beginAuthentication starts the authentication that the listener requires. It performs the TLS handshake immediately. For
+// SASL it creates an [auth.Gate], the state machine through which the reading goroutine then passes every frame.
 func (c *Conn) beginAuthentication() error {
 	a := c.listener.auth
 	tlsConfig, gate := a.TLS(), a.Gate()
@@ -37,7 +37,7 @@ func (c *Conn) beginAuthentication() error {
 	if overTLS && c.tcp != nil && a.PlaintextAllowed() {
 		var err error
 		if overTLS, err = c.beginsWithTLS(); err != nil {
-			return err // it has said nothing, and need not authenticate
+			return err // the client sent nothing, so this is not a failed authentication
 		}
 	}
 	if overTLS {
@@ -97,8 +97,8 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 	return t.ConnectionState(), err
 }
 
-// serveAnonymously serves a client that has not authenticated. The client is recorded if the listener authenticates
-// other clients, or if its address decides on its principal.
+// serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] if the
+// listener authenticates other clients (recorded is true), or if its address determines its principal.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
 	c.server.unauthenticated.leave(c)
@@ -195,8 +195,8 @@ func (c *Conn) stopAuthTimer() {
 // handler may call it, before it returns.
 func (c *Conn) Authenticated() bool { return c.gate == nil || c.gate.Open() }
 
-// authenticate asks the gate about a frame. It reports whether the frame is a request to serve; otherwise it has done
-// all that the frame needs.
+// authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the
+// frame has been handled completely.
 func (c *Conn) authenticate(frame []byte) (bool, error) {
 	served := c.gate.Serves()
 	if served && changesPrincipal(c.listener.auth.Gate()) && isHandshake(frame) {
@@ -222,8 +222,8 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	return false, errNotAuthenticated
 }
 
-// askGate passes a frame to the gate. For an unauthenticated client it holds a processor only during this call, because
-// the next steps may wait for the client's socket.
+// askGate passes a frame to the gate. For an unauthenticated client it holds a processor slot (see acquireProcessor), but
+// only during this call, because the following steps may block on the client's socket.
 func (c *Conn) askGate(frame []byte, served bool) (v auth.Verdict) {
 	var err error
 	defer func() {
@@ -240,7 +240,8 @@ func (c *Conn) askGate(frame []byte, served bool) (v auth.Verdict) {
 	return c.gate.Frame(frame)
 }
 
-// aside runs slow work of the gate, such as hashing a password. Other clients may use the processor during that time.
+// aside runs slow work for the gate, such as hashing a password. It releases the processor slot during the work, so that
+// other clients can use it.
 func (c *Conn) aside(work func()) {
 	if c.hasProcessor {
 		c.releaseProcessor()
@@ -264,8 +265,8 @@ func isHandshake(frame []byte) bool {
 	return len(frame) >= 2 && int16(binary.BigEndian.Uint16(frame)) == protocol.KeySASLHandshake
 }
 
-// waitAnswered waits until no request is under way, so that all requests of one principal are over before the connection
-// gets another one.
+// waitAnswered waits until no request is in flight. This ensures that all requests of one principal have finished before
+// the connection switches to another principal.
 func (c *Conn) waitAnswered() error {
 	if err := c.flush(); err != nil {
 		return err
@@ -294,7 +295,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 			return errNotAuthenticated
 		}
 	case v.Refused != nil:
-		// Some clients close the connection after this answer, without another attempt. So it counts as a failure now.
+		// Count this as a failure now, because some clients close the connection after this response without trying again.
 		c.authenticationFailed(v.Mechanism, auth.Principal{}, v.Refused)
 	case served:
 		c.startAuthTimer()
@@ -312,8 +313,8 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	return nil
 }
 
-// authenticationRequest returns a request that holds the place of the gate's answer to a frame in the order of
-// responses.
+// authenticationRequest returns a placeholder request for a frame, so that the gate's response to the frame is sent in the
+// right order among the other responses.
 func (c *Conn) authenticationRequest(frame []byte) *Request {
 	r := requests.Get().(*Request)
 	r.Conn, r.Session, r.Received = c, c.session.Load(), time.Now()

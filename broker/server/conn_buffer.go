@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// maxPartial is how many bytes of an incomplete frame a connection keeps while it waits for the rest. With so few bytes
-// it needs no buffer.
+// maxPartial is the largest incomplete frame that a connection copies aside while it waits for the rest. That lets it
+// return its pooled buffer during the wait.
 const maxPartial = 2 << 10
 
 // largeRequest is the size above which a request waits for memory before the rest of it is read.
@@ -17,9 +17,9 @@ const largeRequest = 1 << 20
 // arrivalPatience is how long a large request waits for that memory at most.
 const arrivalPatience = 30 * time.Second
 
-// maxArrival is how long a large request that is being received counts against the memory for such requests. Otherwise a
-// client that stalls would keep others waiting for ever. Clients whose requests are not read give up after 10 seconds or
-// more, and try again.
+// maxArrival is how long a large request counts against the memory limit while it is being received. Without this bound, a
+// stalled client would block other large requests forever. It is shorter than the 10 seconds or more after which clients
+// give up on a request that is not being read, and retry.
 const maxArrival = 5 * time.Second
 
 // fill reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
@@ -139,7 +139,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 // admitArrival waits until there is memory for a large request that has begun to arrive. The gate is told of the delay,
 // so that it does not count against the client.
 func (c *Conn) admitArrival(size int64) error {
-	if err := c.waitMuted(); err != nil { // without holding memory
+	if err := c.waitMuted(); err != nil { // wait out any throttling first, before memory is reserved
 		return err
 	}
 	began := time.Now()
@@ -216,9 +216,9 @@ func (c *Conn) requestSize(size int) error {
 	return nil
 }
 
-// makeRoom makes room in buf for more of a frame of size bytes that begins at start. The buffer grows at most to twice
-// the bytes that have arrived, or to the size of the largest frame that has arrived before. So a client gets no memory
-// just for claiming a length.
+// makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows to at most twice
+// the bytes that have arrived, or to the size of the largest earlier frame. A client therefore cannot make the broker
+// allocate memory just by claiming a large length.
 func (c *Conn) makeRoom(size int) {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return
@@ -230,7 +230,7 @@ func (c *Conn) makeRoom(size int) {
 		return
 	}
 	if c.end < len(c.buf) {
-		return // fill what there is first
+		return // fill the existing buffer first
 	}
 	var bigger []byte
 	if c.server.buffers.exhausted() {
@@ -239,15 +239,16 @@ func (c *Conn) makeRoom(size int) {
 		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))
 	}
 	if c.received != nil {
-		bigger = bigger[:min(size, len(bigger))] // the next request waits for memory without this buffer
+		// Keep the next request out of this buffer. Otherwise it would hold on to the buffer while it waits for memory.
+		bigger = bigger[:min(size, len(bigger))]
 	}
 	copy(bigger, c.buf[c.start:c.end])
 	c.releaseBuffers()
 	c.buf, c.start, c.end = bigger, 0, have
 }
 
-// dropLargeBuffer returns to a normal buffer after a frame that needed a larger one, or that arrived when the pool was
-// exhausted. If the pool still is, it takes a smaller buffer.
+// dropLargeBuffer switches back to a pooled buffer after a frame that needed a larger one, or that arrived while the pool
+// was exhausted. If the pool is still exhausted, it switches to a smaller allocated buffer.
 func (c *Conn) dropLargeBuffer() {
 	if c.buffer != nil || c.buf == nil {
 		return
@@ -290,6 +291,7 @@ func (c *Conn) releaseBuffers() {
 	c.buf = nil
 }
 
-// HasNextRequest reports whether the next request has arrived completely. Then the handler may hold this one back, to
-// begin both together. It reports false for requests in buffers that must be returned soon.
+// HasNextRequest reports whether the next request has arrived completely. If so, the handler may hold the current request
+// back and process both together. It always returns false if the connection is not using a pooled buffer, because other
+// buffers must be released soon.
 func (c *Conn) HasNextRequest() bool { return c.buffer != nil && c.hasFrame() }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// enqueue appends r to the queue of requests, which is the order of the responses. It first waits while the connection
-// has too much under way. A request that holds memory has done that wait before it took the memory.
+// enqueue appends r to the request queue, which determines the order of responses. It first waits while the connection has
+// too many requests in flight or too many unsent bytes. A request that holds memory skips the wait, because it already
+// waited before acquiring that memory.
 func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,7 +34,7 @@ func (c *Conn) awaitRoom() {
 	c.awaitRoomLocked()
 }
 
-// awaitRoomLocked waits while the connection has too much under way.
+// awaitRoomLocked waits while the connection has too many requests in flight or too many unsent bytes.
 func (c *Conn) awaitRoomLocked() {
 	flushed := false
 	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeld()) && !c.closed {
@@ -52,7 +53,7 @@ func (c *Conn) awaitRoomLocked() {
 	}
 }
 
-// unlocked calls f without mu, which is held before and after, also if f panics.
+// unlocked releases mu, calls f, and locks mu again, even if f panics.
 func (c *Conn) unlocked(f func()) {
 	c.mu.Unlock()
 	defer c.mu.Lock()
@@ -92,8 +93,8 @@ func (c *Conn) complete(r *Request) {
 	c.server.Memory.Release(admitted)
 }
 
-// ReplyAll answers requests that the handler has held back, which hold no memory and have no attachments. The Encoded
-// field of each is a whole frame. Only [ConnHandler] may call it.
+// ReplyAll sends the responses to requests that the handler has held back. The requests must hold no memory and have no
+// attachments, and the Encoded field of each must be a complete frame. Only [ConnHandler] may call it.
 func (c *Conn) ReplyAll(answered []*Request) {
 	if len(answered) == 0 {
 		return
@@ -121,7 +122,7 @@ func (c *Conn) hangUpAfter(r *Request) {
 	c.complete(r)
 }
 
-// drainLocked moves the answers at the head of the queue to out, up to the first request that has no answer yet.
+// drainLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
 func (c *Conn) drainLocked() {
 	now := time.Now()
 	var finished finishedRequests
@@ -150,7 +151,7 @@ func (c *Conn) drainLocked() {
 	c.room.Signal()
 }
 
-// held returns how many bytes of the answer are in memory. Regions of log files are not.
+// held returns how many bytes of the response are in memory. Regions of log files do not count.
 func (r *Request) held() int {
 	n := len(r.Encoded)
 	for i := range r.Attachments {
@@ -165,7 +166,7 @@ func (r *Request) releaseAttachments() {
 	}
 }
 
-// startWriterLocked starts a goroutine that writes what is in out, unless another one is writing.
+// startWriterLocked starts a goroutine that writes c.out to the socket, unless another one is already writing.
 func (c *Conn) startWriterLocked() {
 	if c.writing || c.out.empty() || c.closed {
 		return
@@ -178,8 +179,8 @@ func (c *Conn) startWriterLocked() {
 	}()
 }
 
-// flush has the handler begin the requests that it has held back, and writes what is in out, unless another goroutine is
-// writing. The reading goroutine calls it.
+// flush makes the handler start the requests that it has held back. It then writes c.out to the socket, unless another
+// goroutine is already writing. It is called by the reading goroutine.
 func (c *Conn) flush() error {
 	c.handler.Flush()
 	c.mu.Lock()
@@ -197,20 +198,20 @@ func (c *Conn) flush() error {
 	return c.writeLoop()
 }
 
-// beginWritingLocked sets writing. It also sets the time of the last progress: otherwise a sweep that runs before the
-// first write would take the client for stalled.
+// beginWritingLocked sets c.writing. It also resets the time of the last write progress. Otherwise, if sweepConnections
+// ran before the first write, it would consider the client stalled.
 func (c *Conn) beginWritingLocked() {
 	c.writing = true
 	c.sent = c.server.coarseNow.Load()
 }
 
-// writeLoop writes until out is empty. The caller has set writing.
+// writeLoop writes until c.out is empty. The caller has set c.writing.
 func (c *Conn) writeLoop() error {
 	for {
 		c.mu.Lock()
 		if c.out.empty() || c.closed {
 			c.writing = false
-			c.room.Signal() // waitSent
+			c.room.Signal() // wakes the reading goroutine if it is waiting
 			closed := c.closed
 			c.mu.Unlock()
 			if closed {

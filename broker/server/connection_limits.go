@@ -34,8 +34,8 @@ type connectionLimits struct {
 	maxFiles int
 
 	mu          sync.Mutex
-	room        sync.Cond // on mu: a place is free, a delay is over, the settings have changed, or closed
-	waiting     int       // acceptors
+	room        sync.Cond // on mu: a slot is free, a delay is over, the settings have changed, or closed
+	waiting     int       // number of acceptors blocked in admit
 	closed      bool
 	settings    *Settings
 	perIP       map[netip.Addr]int
@@ -113,7 +113,7 @@ func (l *connectionLimits) configure(ctx context.Context, s *Settings) {
 	if len(names) == 0 {
 		l.overrides = overrides
 	} else {
-		for ip, n := range l.overrides { // until the names are resolved again
+		for ip, n := range l.overrides { // keep the old addresses until the names are resolved again
 			if _, ok := overrides[ip]; !ok {
 				overrides[ip] = n
 			}
@@ -185,7 +185,8 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 		if own.count < own.max && (l.exempt(own) || l.total < l.maxConnections()) {
 			break
 		}
-		if now := l.now(); l.total >= l.maxFiles && now.Sub(l.warned) > time.Minute { // it may have waited for long
+		// Read the clock again, because the wait may have been long.
+		if now := l.now(); l.total >= l.maxFiles && now.Sub(l.warned) > time.Minute {
 			l.warned = now
 			l.logger.Warn("new connections wait: the limit on open files (ulimit -n) has no room for more beside the logs", "listener", listener, "connections", l.total)
 		}
@@ -211,7 +212,7 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 // maxConnections returns how many connections there may be in all.
 func (l *connectionLimits) maxConnections() int { return min(l.settings.MaxConnections, l.maxFiles) }
 
-// gone removes a connection that admit has counted.
+// gone stops counting a connection that admit has counted.
 func (l *connectionLimits) gone(listener string, ip netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -31,7 +31,7 @@ func (c *Conn) begin(frame []byte) error {
 	r.Body = frame[h.BodyPos:]
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {
-		r.Received = time.Now() // the time of earlier requests in the same read does not count for this one
+		r.Received = time.Now() // do not charge it for earlier requests from the same read
 	}
 	if !a.OwnDecoder {
 		if err := r.decode(); err != nil {
@@ -99,8 +99,9 @@ func (r *Request) CheckRepeated(bytes int) error {
 	return nil
 }
 
-// acquireMemory waits until there is memory for a request that the reading goroutine has read. First it sends the
-// answers that are ready: the client may need them before it sends a request that makes others release their memory.
+// acquireMemory waits until there is memory for a request that the reading goroutine has read. Before it blocks, it sends
+// the responses that are ready. The client may be waiting for them before it sends the request that lets other requests
+// finish and release their memory.
 func (c *Conn) acquireMemory(memory int64) {
 	if c.server.Memory.tryAcquire(memory) {
 		return
@@ -117,6 +118,6 @@ const elementMemory = 256
 // proportion for larger requests. Requests with names of three characters, or with partition numbers, stay below it.
 const maxWork = 64 << 20
 
-// FreeMemory is how much memory a request may take without being counted. It is so little that the limit on requests in
-// flight is enough.
+// FreeMemory is how much memory a request may use without reserving it from the pool. The amount is so small that the
+// limit on requests in flight bounds the total.
 const FreeMemory = 16 << 10

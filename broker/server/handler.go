@@ -60,7 +60,7 @@ type Authentication struct {
 // Values of [Authentication.Mechanism] besides the names of SASL mechanisms.
 const (
 	ByTLS       = "TLS"       // the client's certificate, or a TLS listener that asks for none
-	BySASL      = "SASL"      // a mechanism that has not been named
+	BySASL      = "SASL"      // the client has not named a mechanism
 	ByAddress   = "ADDRESS"   // barnabas.address.principals
-	ByAnonymous = "ANONYMOUS" // nothing
+	ByAnonymous = "ANONYMOUS" // no authentication
 )

@@ -4,9 +4,9 @@ import "time"
 
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
-// InterceptAnswer calls f instead of sending the answer when the handler has given it. The request has had its effect by
-// then. f must not block. It must cause a call of SendAnswer, or of DropAnswer followed by another answer. f is not
-// called if the handler closes the connection.
+// InterceptAnswer arranges for f to be called when the handler responds, instead of the response being sent. The request
+// has already taken effect by then. f must not block. It must lead to a call of SendAnswer, or of DropAnswer followed by
+// another response. f is not called if the handler closes the connection.
 func (r *Request) InterceptAnswer(f func()) { r.intercept = f }
 
 // Intercepted reports whether a function given to InterceptAnswer is still to be called.
@@ -16,7 +16,7 @@ func (r *Request) intercepted() {
 	f := r.intercept
 	r.intercept = nil
 	r.Conn.mu.Lock()
-	r.onClose = nil // the handler's: it considers the request answered
+	r.onClose = nil // set by the handler, which considers the request answered
 	r.Conn.mu.Unlock()
 	f()
 }
@@ -47,8 +47,8 @@ func (r *Request) Delay(d time.Duration) bool {
 	return r.Conn.waitMuted() == nil
 }
 
-// SendPart sends bytes ahead of the answer, which is still to be given. It reports whether they are on their way: they are
-// not while an earlier request of the connection has no answer, or if the connection is no longer open.
+// SendPart sends bytes ahead of the response, which must still be given later. sent is false if the bytes were not queued,
+// because an earlier request on the connection has no response yet or because the connection is no longer open.
 func (r *Request) SendPart(part []byte) (sent, open bool) {
 	c := r.Conn
 	c.mu.Lock()

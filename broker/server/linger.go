@@ -19,7 +19,7 @@ const lingerMaxBytes = 256 << 10
 // closeLater closes the connection after the delay. If there is an answer, it is sent right before. During the delay the
 // connection has a timer, but no goroutine and no buffer.
 func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error {
-	c.handler.Flush() // what it has held back lies in the buffer
+	c.handler.Flush() // held-back requests point into the buffer that is released below
 	c.start, c.end = 0, 0
 	c.releaseBuffers()
 	if err := c.flush(); err != nil {
@@ -53,7 +53,7 @@ func (c *Conn) lastAnswer(r *Request, answer []byte) {
 // client has closed its side or after a second. If the socket were closed with unread bytes in it, the system would
 // reset the connection, and the client might never see the answer.
 //
-// The caller has set writing, and no goroutine writes to the connection any more.
+// The caller has set c.writing, and no goroutine writes to the connection any more.
 func (c *Conn) linger() {
 	if t, ok := c.net.(*tls.Conn); ok {
 		t.SetWriteDeadline(time.Now().Add(time.Second))
@@ -66,8 +66,8 @@ func (c *Conn) linger() {
 	c.checkLinger(0, lingerMaxBytes)
 }
 
-// checkLinger drops what the client has sent, and closes the connection or schedules the next check. n is the number of
-// this check, left how many bytes the client may still send.
+// checkLinger discards what the client has sent, and either closes the connection or schedules the next check. n is the
+// number of this check. left is how many more bytes the client may send.
 func (c *Conn) checkLinger(n, left int) {
 	over := n == len(lingerAt)
 	if !over {

@@ -24,8 +24,8 @@ type ListenerOptions struct {
 	// only one.
 	InterBroker bool
 
-	ReceiveBufferBytes int // socket.receive.buffer.bytes; the system's
-	Backlog            int // socket.listen.backlog.size; the system's largest
+	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 uses the system's default
+	Backlog            int // socket.listen.backlog.size; 0 uses the system's maximum
 }
 
 // Listener is one bound socket.
@@ -43,8 +43,8 @@ type Listener struct {
 // Name returns the listener's name.
 func (l *Listener) Name() string { return l.name }
 
-// Endpoints returns the name of the listener whose addresses clients of this one are told. It is another one only for
-// clients that a broker represents.
+// Endpoints returns the name of the listener whose addresses are advertised to this listener's clients. That is this
+// listener's own name, except for a [Represented] client.
 func (l *Listener) Endpoints() string { return cmp.Or(l.endpoints, l.name) }
 
 // Addr returns the address that the listener is bound to.
@@ -60,7 +60,7 @@ const (
 	keepAliveProbes  = 9
 )
 
-// Listen binds a socket. Its connections are accepted from [Server.Serve] on.
+// Listen binds a socket. Connections are not accepted until [Server.Serve] is called.
 func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, error) {
 	nl, err := listenConfig(&o).Listen(ctx, "tcp", net.JoinHostPort(o.Host, strconv.Itoa(o.Port)))
 	if err != nil {

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// MemoryPool bounds the memory that the requests of all connections hold together. For decoded requests the limit is
-// queued.max.request.bytes if it is set, else one of ours. A connection whose next request does not fit waits, and reads
-// no further, until other requests have been answered. One request always fits when nothing else is admitted.
+// MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
+// queued.max.request.bytes or, if that is not set, a default (see requestMemory). A connection whose next request does not
+// fit stops reading until other requests have been answered. A request is always admitted if the pool is otherwise empty.
 //
-// Requests that wait are admitted in the order in which they came: each takes a number, and only the one whose number is
-// turn may take memory.
+// Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
+// field turn may acquire memory.
 type MemoryPool struct {
 	limit    int64
-	oneLimit int64         // of a request that is alone
-	patience time.Duration // after which a request goes on although it does not fit; 0: never
+	oneLimit int64         // the limit for a single request
+	patience time.Duration // after this wait a request is admitted even if it does not fit; 0: never
 	held     atomic.Int64
 
 	waiting atomic.Int32
@@ -32,9 +32,9 @@ func newMemoryPool(limit, oneLimit int64) *MemoryPool {
 	return p
 }
 
-// acquire waits until size fits. The request that has waited longest is admitted next, so that small requests cannot
-// pass a large one for ever. A request that has waited for longer than patience is admitted without room, but still in
-// its turn.
+// acquire waits until size bytes fit. Requests are admitted in arrival order, so that small requests cannot starve a large
+// one. A request that has waited longer than p.patience is admitted even if it does not fit, but not before earlier
+// requests.
 func (p *MemoryPool) acquire(size int64) {
 	if p.tryAcquire(size) {
 		return
@@ -65,7 +65,8 @@ func (p *MemoryPool) acquire(size int64) {
 	p.room.Broadcast()
 }
 
-// acquireFor is acquire for a request that may stall while it arrives: its size stops counting after the time most.
+// acquireFor is like acquire, but releases the memory automatically when the given duration has passed. It is for requests
+// that may stall while they are being received.
 func (p *MemoryPool) acquireFor(size int64, most time.Duration) (release func()) {
 	p.acquire(size)
 	once := sync.OnceFunc(func() { p.Release(size) })
@@ -94,8 +95,9 @@ func (p *MemoryPool) take(size int64) bool {
 // add takes size without waiting, for a response that grows, even beyond the limit. Other requests then wait.
 func (p *MemoryPool) add(size int64) { p.held.Add(size) }
 
-// HasRoomToWait reports whether a request may keep its memory while it waits, for longer than it takes to serve it: no
-// other request waits for memory, and at least half of it is free. So waiting requests never hold more than half.
+// HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
+// other request is waiting for memory and at least half of the pool is free. Long-waiting requests therefore never hold
+// more than half.
 func (p *MemoryPool) HasRoomToWait() bool {
 	return p.waiting.Load() == 0 && p.held.Load() <= p.limit/2
 }

@@ -24,8 +24,8 @@ type Metrics struct {
 	Connections        atomic.Int64 // accepted since the start
 	RefusedConnections atomic.Int64 // by a limit
 	BadFrames          atomic.Int64
-	SlowRequests       atomic.Int64 // connections closed because of
-	StalledAnswers     atomic.Int64 // likewise
+	SlowRequests       atomic.Int64 // connections closed because a request arrived too slowly
+	StalledAnswers     atomic.Int64 // connections closed because the client did not read its responses
 	Panics             atomic.Int64 // that ended a connection
 
 	Authentications       atomic.Int64 // that succeeded
@@ -68,7 +68,7 @@ func (a *APIMetrics) Finished() (n int64) {
 
 // InFlight returns how many requests have begun but not finished.
 func (a *APIMetrics) InFlight() int64 {
-	finished := a.Finished() // before those that have begun, so that the difference is not negative
+	finished := a.Finished() // read first, so that the difference cannot be negative
 	return a.Requests() - finished
 }
 

@@ -32,7 +32,7 @@ func (c *Conn) waitMuted() error {
 		}
 		c.touch()
 		c.mu.Lock()
-		over := time.AfterFunc(min(left, time.Minute), func() { // not before Wait has given mu up
+		over := time.AfterFunc(min(left, time.Minute), func() { // mu is held, so the broadcast cannot precede Wait
 			c.mu.Lock()
 			c.room.Broadcast()
 			c.mu.Unlock()

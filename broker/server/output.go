@@ -19,9 +19,9 @@ var errRegionShort = errors.New("a log file is shorter than its index says")
 // output is a run of answers on its way to a socket: bytes, with regions of log files between them.
 type output struct {
 	bytes   []byte
-	buffer  *buffer      // whose memory bytes is, or nil
-	regions []Attachment // At counts in bytes
-	size    int          // of all, regions included
+	buffer  *buffer      // the pooled buffer that backs the slice above, or nil
+	regions []Attachment // their At fields are positions in the slice above
+	size    int          // total size, including regions
 	hangUp  bool         // close the connection after it
 }
 
@@ -53,8 +53,7 @@ func (o *output) add(r *Request) (size int) {
 	return size
 }
 
-// makeRoom makes room for n more bytes. It does not leave the old buffers to the garbage collector, as growing by append
-// would.
+// makeRoom makes room for n more bytes. Unlike growing by append, it returns the old buffers to their pools.
 func (o *output) makeRoom(n int, stock *bufferPool) {
 	need := len(o.bytes) + n
 	switch {
@@ -147,8 +146,8 @@ type sender struct {
 	regionFn func(fd uintptr) bool
 	bytes    []byte // left to send
 	src      int    // the file of a region
-	pos      int64  // in it
-	left     int    // of the region
+	pos      int64  // position in that file
+	left     int    // bytes of the region left to send
 	err      error
 }
 
@@ -223,7 +222,7 @@ func (c *Conn) writeRegion(region *log.Region) error {
 	return s.err
 }
 
-// tryRegion does the same for a region of a log file.
+// tryRegion is like tryBytes, but sends a region of a log file.
 func (s *sender) tryRegion(fd uintptr) bool {
 	for s.left > 0 {
 		n, err := sendFile(int(fd), s.src, &s.pos, min(s.left, sendfileSlice))

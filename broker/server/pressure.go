@@ -5,18 +5,18 @@ import (
 	"net/netip"
 )
 
-// Pressure tells how new connections meet the limits of a server.
+// Pressure describes how much a server's connection limits are affecting new connections.
 type Pressure struct {
 	Refused     int64      // connections that a limit has refused since the start
 	LastRefused netip.Addr // the address of the last of them
-	// Waiting is true if a listener waits for a limit before it serves the next connection. Only then the other fields
-	// are set.
+	// Waiting is true if a limit is keeping a listener from accepting its next connection. The fields below are set only
+	// in that case.
 	Waiting           bool
 	Busiest           netip.Addr // the address with the most open connections
 	BusiestOpen, Open int        // open connections of that address, and of all
 }
 
-// Pressure returns how new connections meet the limits now. It is safe for concurrent use.
+// Pressure returns the current effect of the connection limits. It is safe for concurrent use.
 func (s *Server) Pressure() Pressure {
 	p := Pressure{Refused: s.Metrics.RefusedConnections.Load()}
 	if last := s.lastRefused.Load(); last != nil {

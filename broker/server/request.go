@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Request is one request from its first byte to the last byte of its answer, and its
-// place in the order of its connection. It is reused once its answer is on the wire.
+// Request is one request, from its first byte to the last byte of its response. It is also the request's entry in its
+// connection's queue. The struct is reused after the response has been handed to the socket writer.
 //
 // A handler calls exactly one of Reply, ReplyEncoded, ReplyNothing or HangUp, at once or
 // later, from any goroutine, and does not touch the request afterwards.
@@ -33,8 +33,8 @@ type Request struct {
 	Body []byte
 	Msg  kmsg.Request // the decoded body, for APIs that kmsg decodes
 
-	// The answer. Encoded holds the frame with its size. Each attachment is inserted at its place At, and counts into
-	// the size.
+	// The response. Encoded holds the frame, starting with its size. Each attachment is inserted at its position At, and
+	// is included in that size.
 	Encoded     []byte
 	Attachments []Attachment
 	Scratch     []byte // bytes of attachments
@@ -49,7 +49,7 @@ type Request struct {
 
 	countedIn *APIMetrics // see CountIn
 
-	uncounted bool // only a place in the queue for bytes that are not a request; metrics leave it out
+	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
 
 	next     *Request // in the connection's queue; guarded by conn.mu
 	done     bool     // answered; guarded by conn.mu
@@ -59,7 +59,7 @@ type Request struct {
 // Attachment is a run of bytes inside an answer that was not encoded into it: a region of
 // a log file, or a part of the request's scratch buffer.
 type Attachment struct {
-	At       int // place in Encoded before which it goes
+	At       int // position in Encoded at which it is inserted
 	Region   log.Region
 	From, To int // in Scratch, if the region is empty
 }
@@ -162,9 +162,9 @@ func (r *Request) Charge(size int) bool {
 // ErrResponseTooLarge refuses an element of a request when Charge reports false.
 var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
 
-// DetachMemory drops the decoded message and returns the memory that r was admitted with. The handler releases it when
-// it no longer needs the message. A request that may wait long for other clients' requests uses this, so that it does
-// not keep them from being admitted.
+// DetachMemory drops the decoded message and transfers r's memory reservation to the caller. It returns the number of
+// bytes, which the handler must release when it no longer needs the message. A request that may wait a long time for other
+// clients' requests uses this, so that its reservation does not block those requests.
 func (r *Request) DetachMemory() (admitted int64) {
 	r.Conn.mu.Lock()
 	defer r.Conn.mu.Unlock()

@@ -143,8 +143,8 @@ func (s *Server) Configure(settings Settings) {
 	s.closeExcess()
 }
 
-// TimeEachRequest changes how requests are timed that arrived in one read. If on is true, the time of each one begins at
-// the end of the request before it, else at the read. Quotas on request time need the former.
+// TimeEachRequest sets how requests that arrived in the same read are timed. If on is true, each request's time starts
+// when the previous request has been handled. Otherwise it starts at the read. Request-time quotas need on to be true.
 func (s *Server) TimeEachRequest(on bool) { s.timeEach.Store(on) }
 
 // Serve begins to accept connections.
@@ -194,8 +194,8 @@ func (s *Server) Close() {
 // Wait waits until no goroutine of a closed server runs any more.
 func (s *Server) Wait() { s.wg.Wait() }
 
-// CloseConnections closes the connections whose session match selects, or all if match is nil. If there is a reason, it
-// is logged for each connection.
+// CloseConnections closes the connections for whose session match returns true, or all connections if match is nil. If
+// reason is not empty, it is logged for each connection.
 func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 	var selected []*Conn
 	s.mu.Lock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// slowRequestWindow is how long the rest of a request may arrive too slowly. It is longer than clients wait for an
-// answer; most of them count that time from the first byte that they send.
+// slowRequestWindow is how long a partially received request may arrive at less than minRequestRate before its connection
+// is closed. It is longer than clients wait for a response, which most of them measure from the first byte that they send.
 const slowRequestWindow = time.Minute
 
 // minRequestRate is how many bytes per second of a request must arrive in that time.
@@ -15,11 +15,11 @@ const minRequestRate = 512
 // maxResponseStall is how long a client may read nothing of a response.
 const maxResponseStall = 10 * time.Minute
 
-// slowRequest measures how fast the rest of a request arrives whose beginning has been read. Only the time in which the
-// broker waits for the client counts, not the time in which it does something else, such as muting the connection. Times
-// are in seconds, by Server.coarseNow.
+// slowRequest measures how fast the rest of a partially received request arrives. Only time spent waiting for the client
+// counts. Time in which the broker does not read, for example because the connection is muted, is excluded. Times are in
+// seconds of Server.coarseNow.
 type slowRequest struct {
-	// Start of the window while the rest is awaited, else 0. The sweep reads it.
+	// Start of the window while the broker is waiting for the client, otherwise 0. sweepConnections reads it.
 	since atomic.Int64
 
 	// Used by the reading goroutine alone.
@@ -38,7 +38,8 @@ func (p *slowRequest) wait(now int64) {
 	p.since.Store(p.start)
 }
 
-// came counts n bytes that have arrived. It reports whether there are enough for a window; then a new window begins.
+// came counts n bytes that have arrived. It reports whether the current window now has enough bytes, in which case a new
+// window begins.
 func (p *slowRequest) came(now int64, n, enough int) bool {
 	p.since.Store(0)
 	p.left = now

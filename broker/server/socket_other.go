@@ -58,8 +58,8 @@ func (p *peekedConn) Read(b []byte) (int, error) {
 	return p.Conn.Read(b)
 }
 
-// discardArrived reads and drops what has arrived, and waits a millisecond for more. left is how many bytes the client
-// may still send. over reports that this is none, or that the client has closed the connection.
+// discardArrived reads and drops the bytes that have arrived, and waits a millisecond for more. left is how many more
+// bytes the client may send. over is true if that allowance is used up or the client has closed the connection.
 func (c *Conn) discardArrived(most int) (left int, over bool) {
 	c.tcp.SetReadDeadline(time.Now().Add(time.Millisecond))
 	var buf [2048]byte

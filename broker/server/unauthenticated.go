@@ -24,8 +24,8 @@ const stalledAge = time.Second
 type unauthenticatedClients struct {
 	limits unauthenticatedLimits
 	now    func() time.Time
-	// processors are for short steps only. Long work, such as hashing a password, has turns of its own: see
-	// auth.Peer.Aside.
+	// processors is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
+	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
 	processors *auth.Turns
 
 	shed    atomic.Int64 // connections closed to make room for others
@@ -34,7 +34,7 @@ type unauthenticatedClients struct {
 	mu        sync.Mutex
 	listeners map[*Listener]*list.List  // of *Conn, the oldest first
 	addresses map[netip.Addr]*list.List // the same connections, by auth.NetworkOf
-	memory    places.Places[netip.Addr] // bytes of frames that have not arrived whole; likewise
+	memory    places.Places[netip.Addr] // bytes of incomplete frames, also by auth.NetworkOf
 }
 
 // unauthenticatedLimits are those of a server; tests change them.
@@ -52,8 +52,8 @@ func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }
 
-// unauthenticatedEntry is a connection's place in the lists of unauthenticatedClients. It is zero if the connection is
-// in none.
+// unauthenticatedEntry holds a connection's elements in the lists of unauthenticatedClients. It is zero if the connection
+// is in none of them.
 type unauthenticatedEntry struct {
 	since             time.Time
 	listener, address *list.Element
@@ -161,7 +161,7 @@ func (u *unauthenticatedClients) count() (n int) {
 type Unauthenticated struct {
 	Connections int
 	Bytes       int64
-	Refused     int64 // connections closed as they came, since the start
+	Refused     int64 // connections closed right after accept, since the start
 	Closed      int64 // connections closed to make room, since the start
 }
 
@@ -197,19 +197,19 @@ func (u *unauthenticatedClients) heldMemory() int64 {
 	return int64(u.memory.Taken())
 }
 
-// acquireProcessor waits until a processor may work for the client, which has not authenticated.
+// acquireProcessor waits for one of the slots that limit CPU use by unauthenticated clients.
 func (c *Conn) acquireProcessor() {
 	c.server.unauthenticated.processors.Take(auth.Origin{Listener: c.listener.name, Address: c.address()})
 }
 
 func (c *Conn) releaseProcessor() { c.server.unauthenticated.processors.Give() }
 
-// handshakeConn is the socket under a TLS connection. During the handshake it gives the processor back while it waits
-// for bytes of the client.
+// handshakeConn is the socket underneath a TLS connection. During the handshake it releases the processor slot while it
+// waits for bytes from the client.
 type handshakeConn struct {
 	net.Conn
 	conn  *Conn
-	over  bool // the handshake is; used by the reading goroutine alone
+	over  bool // the handshake has ended; used by the reading goroutine alone
 	heard bool // the client has sent something; likewise
 }
 
