@@ -9,18 +9,18 @@ import (
 // Broker is one registered broker. It is immutable.
 type Broker struct {
 	ID int32
-	// Epoch is the number of the registration. It fences requests that an earlier process of the same broker still sends.
-	// It may be UnknownEpoch.
+	// Epoch identifies this registration. It fences requests that an earlier process of the same broker is still sending. It
+	// may be UnknownEpoch.
 	Epoch int64
-	// Incarnation is chosen anew by each start of the process.
+	// Incarnation is a new id for each start of the process.
 	Incarnation protocol.UUID
 	Endpoints   []Endpoint
 	// Rack is empty if the broker has none.
 	Rack string
 	// Features are the versions the broker supports.
 	Features []FeatureRange
-	// LogDirs are the ids of the online log directories, and of those that are absent while
-	// partitions of the broker may be in them.
+	// LogDirs are the ids of the online log directories, and of missing directories that may still hold partitions of the
+	// broker.
 	LogDirs []protocol.UUID
 	// Fenced brokers lead nothing and are in no ISR.
 	Fenced bool
@@ -28,7 +28,7 @@ type Broker struct {
 	InControlledShutdown bool
 }
 
-// UnknownEpoch is the epoch of a broker if the controller does not send it, as Apache Kafka's does not in ZooKeeper mode.
+// UnknownEpoch is used when the controller does not send a broker's epoch, as with Apache Kafka in ZooKeeper mode.
 const UnknownEpoch int64 = -1
 
 // HasDirectory reports whether the broker can serve a replica in the directory dir, as far as is known.
@@ -39,7 +39,7 @@ func (b *Broker) HasDirectory(dir protocol.UUID) bool {
 	case dir == DirectoryLost:
 		return false
 	}
-	// A broker that names no directories at all cannot tell which ones are online.
+	// If a broker registered no directories at all, there is no way to know which ones are online.
 	return len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir)
 }
 
@@ -102,8 +102,8 @@ type BrokerRegistration struct {
 	Rack        string
 	Features    []FeatureRange
 	LogDirs     []protocol.UUID
-	// Fenced registers the broker without letting it lead; a Heartbeat unfences it. A
-	// broker that is alone may register unfenced and spare itself a round.
+	// Fenced registers the broker without letting it lead; a Heartbeat unfences it. The only broker of a cluster may
+	// register unfenced, which saves a round trip.
 	Fenced bool
 	// PreviousEpoch is the epoch of the last registration if the broker knows that it stopped
 	// cleanly since, -1 if not (KIP-966). After an unclean stop the partitions that only
@@ -119,11 +119,11 @@ type BrokerHeartbeat struct {
 	WantFence    bool
 	WantShutDown bool
 	OfflineDirs  []protocol.UUID
-	// FailedReplicas are replicas in sync that the broker cannot serve, though their directories may be online.
+	// FailedReplicas are in-sync replicas that the broker cannot serve, though their directories may be online.
 	FailedReplicas []protocol.TopicPartition
-	// RecoveredReplicas is how many replicas have been back in service after they had failed, since the broker was started.
+	// RecoveredReplicas counts the failed replicas that have returned to service since the broker started.
 	RecoveredReplicas int64
-	// Leaving says that the broker is to stop as soon as the others can do without it.
+	// Leaving means that the broker wants to stop as soon as the other brokers can do without it.
 	Leaving bool
 }
 
@@ -132,5 +132,5 @@ type BrokerHeartbeatResult struct {
 	IsCaughtUp     bool
 	IsFenced       bool
 	ShouldShutDown bool
-	OthersLeave    bool // all other active brokers are leaving too, so that it makes no sense to wait for them
+	OthersLeave    bool // all other active brokers are leaving too, so there is no point in waiting for them
 }

@@ -65,7 +65,7 @@ type ConfigChange struct {
 	Value *string
 }
 
-// ConfigAlteration changes single keys of a resource and leaves its others alone.
+// ConfigAlteration changes individual keys of a resource and leaves its other keys unchanged.
 type ConfigAlteration struct {
 	Resource ConfigResource
 	Changes  []ConfigChange

@@ -2,8 +2,8 @@ package metadata
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// Delta is what differs between two images. It is immutable. Items stand in no particular
-// order between topics; partitions of one topic come in ascending order.
+// Delta is the difference between two images. It is immutable. Topics are in no particular order; the partitions of one
+// topic are in ascending order.
 //
 // A topic that was deleted and created again under its name between the two images appears
 // in both TopicsDeleted and TopicsCreated, with different ids: handle deletions first.

@@ -36,8 +36,8 @@ func (d *Draft) delta(after *Image) *Delta {
 	return out
 }
 
-// same returns the topic of this image that is the same as t of another image, or nil. It has the same id, or the same
-// name if one of the two has no id from the cluster.
+// same returns the topic in this image that corresponds to t, a topic of another image, or nil if there is none. Topics are
+// matched by id, or by name if the cluster has not given one of them an id.
 func (m *Image) same(t *Topic) *Topic {
 	if same := m.topicsByID.get(t.ID); same != nil {
 		return same
@@ -48,8 +48,7 @@ func (m *Image) same(t *Topic) *Topic {
 	return nil
 }
 
-// Diff returns what differs between two images, whatever their history. It looks at
-// everything in them.
+// Diff returns the difference between any two images, whatever their history. It compares their entire contents.
 func Diff(before, after *Image) *Delta {
 	out := &Delta{Before: before, After: after}
 	for t := range after.Topics() {

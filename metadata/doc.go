@@ -1,5 +1,5 @@
-// Package metadata holds what a cluster knows of itself: brokers, topics, partitions, configurations, quotas,
-// credentials, ACLs, features, and which broker is the controller.
+// Package metadata holds the state of a cluster: brokers, topics, partitions, configurations, quotas, credentials, ACLs,
+// features, and which broker is the controller.
 //
 // It has four main types. An [Image] is all metadata at one moment. It is immutable, so any goroutine may read it without
 // a lock and keep it as long as needed. A [Record] is one change, with a versioned encoding of its own; a sequence of
@@ -13,6 +13,6 @@
 //
 // Slices and maps that an image hands out are part of it and must not be modified.
 //
-// The decisions (where replicas go, who leads, which command is refused and with which of
-// Kafka's words) are in metadata/controller, which is pure and serves every store.
+// The decisions (where replicas go, which replica leads, which command is refused and with which Kafka error message) are
+// made in metadata/controller, which is pure and is shared by all stores.
 package metadata

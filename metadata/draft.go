@@ -24,12 +24,12 @@ type Draft struct {
 	next  Image
 	token *draftToken
 
-	topics    map[protocol.UUID]*Topic // copies that are the draft's own
-	edits     map[string]*Topic        // by name; nil is removed
+	topics    map[protocol.UUID]*Topic // copies that this draft owns and may modify
+	edits     map[string]*Topic        // by name; nil means that the topic was removed
 	removed   []*Topic                 // as in base
 	configs   map[ConfigResource]*configSet
 	quotas    map[QuotaEntity]*quotaSet
-	brokers   map[int32]struct{} // touched
+	brokers   map[int32]struct{} // ids of the brokers that this draft has changed
 	scram     map[ScramDeletion]struct{}
 	acls      map[protocol.UUID]struct{}
 	tokens    map[string]struct{}
@@ -129,7 +129,7 @@ func (d *Draft) Apply(r Record) error {
 	return nil
 }
 
-// touch adds k to a set that is made when it is first needed.
+// touch adds k to a set, and allocates the set on first use.
 func touch[K comparable](set *map[K]struct{}, k K) {
 	if *set == nil {
 		*set = map[K]struct{}{}

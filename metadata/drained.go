@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// DrainedBrokersKey is a configuration key in the default of all brokers. It lists the brokers that an operator has
-// drained. It is a configuration because both stores keep those, every client can read them, and a broker of Apache Kafka
-// ignores a key that it does not know.
+// DrainedBrokersKey is a key in the cluster-wide default broker configuration. It lists the brokers that an operator has
+// drained. The list is kept as a configuration because both stores keep configurations, every client can read them, and an
+// Apache Kafka broker ignores a key that it does not know.
 const DrainedBrokersKey = "barnabas.drained.brokers"
 
-// UndrainCommand is the command that gives all drained brokers replicas again. Errors that come from drained brokers name it.
+// UndrainCommand is the command that gives all drained brokers replicas again. Errors caused by draining mention it.
 const UndrainCommand = "barnabas cluster balance --drained --execute"
 
 // DrainedBrokers returns the brokers that get no replicas unless a client assigns them.

@@ -23,7 +23,7 @@ type Image struct {
 
 	topicsByName    table[string, Topic]
 	topicsByID      table[protocol.UUID, Topic]
-	topicsColliding table[string, Topic] // those with a dot or underscore, by collisionName
+	topicsColliding table[string, Topic] // topics with a dot or underscore in their name, keyed by collisionName
 	topicsSorted    sortedTopics
 	brokers         []*Broker // ascending by id
 	configs         table[ConfigResource, configSet]
@@ -112,7 +112,7 @@ func (m *Image) CollidingTopic(name string) *Topic {
 // Topics yields all topics in the order of their names.
 func (m *Image) Topics() iter.Seq[*Topic] { return m.topicsSorted.all() }
 
-// TopicsFrom yields the topics whose name is not below from, in the order of their names.
+// TopicsFrom yields topics in name order, starting at the given name (inclusive).
 func (m *Image) TopicsFrom(from string) iter.Seq[*Topic] { return m.topicsSorted.from(from) }
 
 // TopicCount is the number of topics.

@@ -12,8 +12,8 @@ import (
 // partitionsPerRecord bounds the size of one record of a snapshot.
 const partitionsPerRecord = 1000
 
-// Records yields records that make this image out of an empty one. The same image yields
-// the same records in the same order.
+// Records yields the records that rebuild this image when they are applied to an empty one. The same image always yields the
+// same records in the same order.
 func (m *Image) Records() iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		_ = m.clusterRecords(yield) && m.topicRecords(yield) && m.configRecords(yield) && m.securityRecords(yield)

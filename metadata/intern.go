@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// interner keeps one copy of each list of brokers and of directories: the partitions of a
-// cluster have few different ones. Images of one store share it. It is a cache, and
-// forgets everything when it has grown to internLimit.
+// interner keeps one shared copy of each distinct list of brokers or directories, because the partitions of a cluster use
+// only a few distinct lists. All images of one store share an interner. It is a cache, and is cleared when it reaches
+// internLimit.
 type interner struct {
 	mu   sync.Mutex
 	ids  map[string][]int32
@@ -45,7 +45,7 @@ func (n *interner) list(ids []int32) []int32 {
 	return known
 }
 
-// directories returns nil for a list in which none is assigned.
+// directories returns the shared copy of a list of directory ids, or nil if all the ids are zero.
 func (n *interner) directories(ids []protocol.UUID) []protocol.UUID {
 	if !slices.ContainsFunc(ids, func(id protocol.UUID) bool { return !id.IsZero() }) {
 		return nil

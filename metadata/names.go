@@ -37,7 +37,7 @@ const (
 	ShareStateTopic       = "__share_group_state"
 )
 
-// SchemasTopic is the topic of the schema registry, as in Confluent's. To clients it is a topic like others.
+// SchemasTopic is the topic of the schema registry, named as in Confluent's registry. Clients see it as an ordinary topic.
 const SchemasTopic = "_schemas"
 
 // IsInternal reports whether a topic is one of Kafka's own.

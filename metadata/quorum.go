@@ -30,7 +30,7 @@ type QuorumStore interface {
 	Store
 	// Quorum describes the quorum, as the node that leads it knows it.
 	Quorum() Quorum
-	// LocalQuorum describes it as this node knows it, and asks no other.
+	// LocalQuorum describes the quorum as this node knows it, without asking other nodes.
 	LocalQuorum() Quorum
 	// ControllerAddresses returns host and port of each node, as this node knows them. The address of a node that others
 	// cannot reach is empty.

@@ -77,16 +77,16 @@ type TopicRecord struct {
 // RemoveTopicRecord removes a topic with its partitions and configuration.
 type RemoveTopicRecord struct{ ID protocol.UUID }
 
-// PartitionsRecord adds partitions to a topic. First is the number of the first and must
-// be the number of partitions that the topic has.
+// PartitionsRecord adds partitions to a topic. First is the number of the first new partition, and must equal the topic's
+// current partition count.
 type PartitionsRecord struct {
 	TopicID    protocol.UUID
 	First      int32
 	Partitions []*Partition
 }
 
-// PartitionChangeRecord changes parts of a partition; nil fields stay as they are. It
-// raises the partition epoch by one, and the leader epoch too if Leader is set, also to the same leader.
+// PartitionChangeRecord changes parts of a partition; nil fields stay as they are. It raises the partition epoch by one. If
+// Leader is set, it also raises the leader epoch, even if the leader stays the same.
 type PartitionChangeRecord struct {
 	TopicID     protocol.UUID
 	Partition   int32
@@ -145,8 +145,8 @@ type FeatureRecord struct {
 	Level int16
 }
 
-// RecoveryRecord marks that the metadata was recovered from one node's copy, because most of the others were lost.
-// Entries that only the others had are no longer part of the cluster.
+// RecoveryRecord marks that the metadata was recovered from one node's copy, because most of the other nodes were lost.
+// Entries that only the lost nodes had are no longer part of the cluster's metadata.
 type RecoveryRecord struct{ ID protocol.UUID }
 
 func (*NoOpRecord) recordType() RecordType                  { return typeNoOp }

@@ -16,8 +16,8 @@ import (
 //	size     uvarint, bytes that follow
 //	payload
 //
-// with numbers as (zigzag) varints, strings and byte fields behind their length, ids as
-// their 16 bytes. One record has one encoding. record_fields.go has the fields of each record.
+// Numbers are (zigzag) varints, strings and byte fields are prefixed with their length, and ids are their 16 bytes. Each
+// record has exactly one encoding. record_fields.go lists the fields of each record.
 
 // ErrCorruptRecord says that bytes are not the encoding of a record.
 var ErrCorruptRecord = errors.New("corrupt metadata record")
@@ -34,7 +34,7 @@ func AppendRecord(dst []byte, r Record) []byte {
 
 // record writes the size and the payload of a record.
 func (c *codec) record(r Record) {
-	// The size comes first and is not known: leave room for the usual two bytes.
+	// The size precedes the payload but is not known yet. Reserve two bytes, which is what it usually takes.
 	start := len(c.buf)
 	c.buf = append(c.buf, 0, 0)
 	r.fields(c)
@@ -52,7 +52,7 @@ func (c *codec) record(r Record) {
 	copy(c.buf[start:], prefix[:n])
 }
 
-// AppendRecords appends the encodings of records, behind their number.
+// AppendRecords appends the number of records, followed by their encodings.
 func AppendRecords(dst []byte, records []Record) []byte {
 	c := codec{buf: binary.AppendUvarint(dst, uint64(len(records)))}
 	for _, r := range records {
@@ -62,8 +62,8 @@ func AppendRecords(dst []byte, records []Record) []byte {
 	return c.buf
 }
 
-// ParseRecord decodes the record at the start of src and returns what follows it. It never
-// allocates more than a small multiple of the bytes there are, and keeps none of them.
+// ParseRecord decodes the record at the start of src and returns the bytes that follow it. It never allocates more than a
+// small multiple of len(src), and keeps no reference to src.
 func ParseRecord(src []byte) (r Record, rest []byte, err error) {
 	c := codec{buf: src, reads: true}
 	kind, version, size := c.uvarint(), c.uvarint(), c.uvarint()
@@ -83,7 +83,7 @@ func ParseRecord(src []byte) (r Record, rest []byte, err error) {
 	return r, rest, nil
 }
 
-// ParseRecords decodes what AppendRecords wrote and nothing more.
+// ParseRecords decodes the output of AppendRecords. Trailing bytes are an error.
 func ParseRecords(src []byte) ([]Record, error) {
 	c := codec{buf: src, reads: true}
 	count := c.count(0, 3)
@@ -106,9 +106,9 @@ func ParseRecords(src []byte) ([]Record, error) {
 	return records, nil
 }
 
-// codec writes fields behind buf, or reads them from its front. So that both directions are the same, a record names its
-// fields once, and the functions below take pointers to them. They change nothing while the codec writes. After the first
-// invalid field the codec has failed, and reads zeros.
+// codec either appends fields to buf or reads them from the front of buf. A record lists its fields once for both
+// directions, so that encoding and decoding cannot disagree; this is why the functions below take pointers. They do not
+// modify the fields when encoding. After the first invalid field the codec is marked as failed and reads only zeros.
 type codec struct {
 	buf    []byte
 	reads  bool
@@ -155,7 +155,7 @@ func (c *codec) count(n, size int) int {
 	return int(read)
 }
 
-// number is the field for integers of more than a byte.
+// number encodes or decodes an integer that is wider than one byte.
 func number[T ~int16 | ~int32 | ~int64](c *codec, v *T) {
 	if !c.reads {
 		c.buf = binary.AppendVarint(c.buf, int64(*v))
@@ -170,7 +170,7 @@ func number[T ~int16 | ~int32 | ~int64](c *codec, v *T) {
 	*v = T(read)
 }
 
-// octet is the field for a byte that is less than limit.
+// octet encodes or decodes one byte. Decoding fails unless the byte is less than limit.
 func octet[T ~uint8 | ~int8](c *codec, v *T, limit int) {
 	if !c.reads {
 		c.buf = append(c.buf, byte(*v))
@@ -191,7 +191,7 @@ func (c *codec) bool(v *bool) {
 	}
 }
 
-// optionalBool is 0 for nil, 1 for false, 2 for true.
+// optionalBool encodes or decodes a *bool as one byte: 0 for nil, 1 for false, 2 for true.
 func (c *codec) optionalBool(v **bool) {
 	var b uint8
 	switch {
@@ -239,7 +239,7 @@ func (c *codec) float(v *float64) {
 	}
 }
 
-// ids reads a list that is not nil.
+// ids encodes or decodes a list of broker ids. A decoded list is never nil.
 func (c *codec) ids(v *[]int32) {
 	if n := c.count(len(*v), 1); c.reads {
 		*v = make([]int32, n)
@@ -249,7 +249,7 @@ func (c *codec) ids(v *[]int32) {
 	}
 }
 
-// uuids reads a list that is not nil.
+// uuids encodes or decodes a list of UUIDs. A decoded list is never nil.
 func (c *codec) uuids(v *[]protocol.UUID) {
 	if n := c.count(len(*v), len(protocol.UUID{})); c.reads {
 		*v = make([]protocol.UUID, n)
@@ -259,7 +259,7 @@ func (c *codec) uuids(v *[]protocol.UUID) {
 	}
 }
 
-// list is the field for elements that take at least size bytes each. It reads an empty list as nil.
+// list encodes or decodes a list whose elements take at least size bytes each. An empty list is decoded as nil.
 func list[T any](c *codec, v *[]T, size int, field func(*T)) {
 	n := c.count(len(*v), size)
 	for i := range n {
@@ -270,7 +270,7 @@ func list[T any](c *codec, v *[]T, size int, field func(*T)) {
 	}
 }
 
-// optional is the field for a value that may be missing.
+// optional encodes or decodes a value that may be nil.
 func optional[T any](c *codec, v **T, field func(*T)) {
 	there := *v != nil
 	if c.bool(&there); there {
@@ -278,7 +278,7 @@ func optional[T any](c *codec, v **T, field func(*T)) {
 	}
 }
 
-// made returns the value that v points to, which does not exist yet while the codec reads.
+// made returns *v. When decoding, it first allocates a new value for *v to point to.
 func made[T any](c *codec, v **T) *T {
 	if c.reads {
 		*v = new(T)

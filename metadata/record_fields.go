@@ -1,6 +1,6 @@
 package metadata
 
-// newRecords make an empty record of each type.
+// newRecords holds a constructor for each record type.
 var newRecords = [...]func() Record{
 	typeNoOp:            func() Record { return new(NoOpRecord) },
 	typeClusterID:       func() Record { return new(ClusterIDRecord) },
@@ -83,8 +83,8 @@ func (r *PartitionsRecord) fields(c *codec) {
 	number(c, &r.First)
 	n := c.count(len(r.Partitions), 1)
 	if c.reads {
-		// A partition costs a byte at least and becomes some hundred: grow with what
-		// really comes, not with what is announced.
+		// A partition can be a single byte of input but takes over a hundred bytes in memory. So do not trust the declared
+		// count: grow the slice as partitions are actually decoded.
 		r.Partitions = make([]*Partition, 0, min(n, 4096))
 	}
 	var previous *Partition
@@ -108,7 +108,7 @@ const (
 	partitionFlags          = 1<<6 - 1
 )
 
-// flags returns the flags that p has behind the previous partition, which is nil for the first.
+// flags returns the encoding flags of p. previous is the preceding partition in the record, or nil for the first one.
 func (p *Partition) flags(previous *Partition) (flags uint8) {
 	if equalIDs(p.ISR, p.Replicas) {
 		flags |= partitionISRIsReplicas

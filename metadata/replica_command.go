@@ -11,12 +11,12 @@ type ReplicaCommand struct {
 
 	// State is the state of the partition, in which the replica leads or follows; nil stops the replica.
 	State *Partition
-	// IsNew says that the broker has not had the replica before.
+	// IsNew is true if the broker did not have the replica before.
 	IsNew bool
 
-	// For a replica that is stopped.
-	LeaderEpoch  int32 // that the controller knows; -1: stop it whatever the epoch is
-	Delete       bool  // the log too
+	// The remaining fields apply only when the replica is stopped.
+	LeaderEpoch  int32 // as the controller knows it; -1 stops the replica whatever its epoch is
+	Delete       bool  // also delete the log
 	TopicDeleted bool
 }
 

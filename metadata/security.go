@@ -29,13 +29,13 @@ type QuotaComponent struct {
 	Name *string // nil is the default
 }
 
-// QuotaAlteration is all changes that one entity asks for.
+// QuotaAlteration holds all requested changes for one entity.
 type QuotaAlteration struct {
 	Entity  []QuotaComponent
 	Changes []QuotaChange
 }
 
-// QuotaResult is the outcome for one entity, in the order asked.
+// QuotaResult is the outcome for one entity. Results are in request order.
 type QuotaResult struct {
 	Entity []QuotaComponent
 	Err    error
@@ -81,7 +81,8 @@ type UserResult struct {
 	Err  error
 }
 
-// ACL is an ACL with its id. It has the fields of acl.Binding itself, because nodes send it to each other field by field.
+// ACL is an ACL with its id. It repeats the fields of acl.Binding instead of embedding it, because nodes send it to each
+// other field by field.
 type ACL struct {
 	ID           protocol.UUID
 	ResourceType acl.ResourceType

@@ -47,7 +47,7 @@ func (s sortedTopics) from(name string) iter.Seq[*Topic] {
 	}
 }
 
-// apply returns the list after edits, which are in the order of their names, one per name.
+// apply returns the list with the edits applied. The edits must be sorted by name, with at most one per name.
 func (s sortedTopics) apply(edits []topicEdit) sortedTopics {
 	if len(edits) == 0 {
 		return s
@@ -81,7 +81,7 @@ func (s sortedTopics) apply(edits []topicEdit) sortedTopics {
 	return sortedTopics{leaves}
 }
 
-// mergeLeaf returns a new leaf of any size.
+// mergeLeaf returns a copy of leaf with the edits applied. The result may be empty or longer than sortedLeafSize.
 func mergeLeaf(leaf []*Topic, edits []topicEdit) []*Topic {
 	merged := make([]*Topic, 0, len(leaf)+len(edits))
 	for len(leaf) > 0 || len(edits) > 0 {

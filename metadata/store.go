@@ -13,34 +13,28 @@ import (
 // Images. Image never returns nil once the store is open, and never goes back: the
 // Version of what it returns only grows.
 //
-// Subscribers. Subscribe calls fn once, before it returns, with a delta that holds the whole
-// current image, then for every later change. Calls come one at a time, in order, never
-// two at once for all subscribers together; each gets the delta between the image of the call
-// before and the image it is given. A subscriber is called before Image returns the image
-// it is told of: what clients can see is what every subscriber has already acted on. So a
-// subscriber uses the image it is given, not Image(); and it must neither wait for
-// a command of the same store nor call Subscribe or its cancel, because the command waits for it.
-// A subscriber that blocks holds up the metadata of this broker.
+// Subscribers. Before Subscribe returns, it calls fn once with a delta that holds the whole current image. After that, fn is
+// called for every change. Calls are made in order and never overlap, not even for different subscribers. Each call gets the
+// new image and the delta from the image of the previous call. Subscribers are called before Image starts to return the new
+// image, so clients see only state that every subscriber has already acted on. A subscriber must therefore use the image it
+// is given, not Image(). It must not wait for a command of the same store, because the command waits for the subscriber, and
+// it must not call Subscribe or cancel. A subscriber that blocks holds up all metadata updates on this broker.
 //
-// Commands. A command is decided by the controller on the newest state there is, is
-// durable when it returns, and can be read at once: when it returns, on success and on a
-// refusal alike, Image() of the store that answered contains everything the decision rested on and all its
-// effects, and all subscribers have been called with them. Every item has its own result,
-// whose error is nil, a protocol.ErrorCode, or a *protocol.Error with the
-// message that Kafka's controller would send; results come in the order asked unless said
-// otherwise. Items of one command succeed or fail alone; the effects of all that succeed become
-// visible together.
+// Commands. The controller decides a command on the newest state. When the command returns, its effects are durable and can
+// be read at once: whether it succeeded or was refused, Image() of the same store contains all the effects and all the state
+// that the decision was based on, and all subscribers have been called with them. Every item has its own result, whose error
+// is nil, a protocol.ErrorCode, or a *protocol.Error with the message that Kafka's controller would send. Results are in
+// request order unless a method says otherwise. The items of one command succeed or fail independently; the effects of all
+// successful items become visible together.
 //
-// The error beside the results means that nothing is known of any item or nothing was
-// begun: ErrRequestTimedOut when ctx was over before the answer (the change may still happen,
-// but not if ctx was over at the call), ErrNotController when another broker has to be asked, ErrClosed
-// after Close.
+// The error that is returned next to the results means that the outcome of all items is unknown, or that none was attempted.
+// It is ErrRequestTimedOut if ctx ended before the answer arrived (the change may still happen, unless ctx had already ended
+// at the time of the call), ErrNotController if the command must go to another broker, and ErrClosed after Close.
 //
-// The slices, maps and pointers of a command belong to the store from the call on, because the store may still read a
-// command that has timed out.
+// The store takes ownership of the slices, maps and pointers in a command, because it may still read a command after the
+// call has timed out.
 //
-// Authorization, quotas and policies are the caller's: items reach a store only when
-// they are allowed.
+// The caller enforces authorization, quotas and policies, and passes only permitted items to the store.
 //
 // All methods may be called from any goroutine.
 type Store interface {
@@ -60,15 +54,14 @@ type Store interface {
 
 // TopicCommands make, grow and remove topics.
 type TopicCommands interface {
-	// CreateTopics creates topics. Names that come more than once are not
-	// created and get one result each, INVALID_REQUEST, after all others.
+	// CreateTopics creates topics. A name that appears more than once is not created. It gets a single result,
+	// INVALID_REQUEST, placed after all other results.
 	CreateTopics(ctx context.Context, c CreateTopics) ([]CreateTopicResult, error)
-	// DeleteTopics removes topics by name or by id. Topics named more than
-	// once, also once by name and once by id, are not removed and get one result each, INVALID_REQUEST,
-	// after all others.
+	// DeleteTopics removes topics by name or by id. A topic that appears more than once, even if once by name and once by
+	// id, is not removed. It gets a single result, INVALID_REQUEST, placed after all other results.
 	DeleteTopics(ctx context.Context, topics []TopicRef) ([]DeleteTopicResult, error)
-	// CreatePartitions raises the partition count of topics. Topics that come more than
-	// once get one result each, INVALID_REQUEST, after all others.
+	// CreatePartitions raises the partition count of topics. A topic that appears more than once gets a single result,
+	// INVALID_REQUEST, placed after all other results.
 	CreatePartitions(ctx context.Context, c CreatePartitions) ([]TopicResult, error)
 }
 
@@ -76,25 +69,23 @@ type TopicCommands interface {
 type PartitionCommands interface {
 	// AlterPartition changes ISRs, at the request of their leader (KIP-497).
 	AlterPartition(ctx context.Context, c AlterPartition) ([]AlterPartitionResult, error)
-	// ElectLeaders elects preferred leaders, or uncleanly any live replica if no in-sync one is left. With All only
-	// partitions where an election was needed or failed have a result.
+	// ElectLeaders elects preferred leaders or, in an unclean election, any live replica if no in-sync replica is left. If
+	// All is set, partitions that needed no election are left out of the results.
 	ElectLeaders(ctx context.Context, c ElectLeaders) ([]PartitionResult, error)
 	// AlterPartitionReassignments starts, replaces and cancels reassignments (KIP-455).
 	AlterPartitionReassignments(ctx context.Context, c AlterReassignments) ([]PartitionResult, error)
-	// ListPartitionReassignments returns the reassignments in progress of the partitions
-	// asked, of all for nil. Partitions without one, and unknown ones, are left out.
+	// ListPartitionReassignments returns the reassignments in progress for the given partitions, or for all partitions if
+	// the slice is nil. Unknown partitions and partitions that are not being reassigned are left out.
 	ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]ReassignmentState, error)
-	// AssignReplicasToDirs tells which log directories the replicas of a broker are in (KIP-858).
+	// AssignReplicasToDirs records which log directories hold the replicas of a broker (KIP-858).
 	AssignReplicasToDirs(ctx context.Context, c AssignReplicasToDirs) ([]AssignDirResult, error)
 }
 
 // ConfigCommands change configurations.
 type ConfigCommands interface {
-	// IncrementalAlterConfigs changes single keys. Every mention of a resource that comes
-	// twice is refused.
+	// IncrementalAlterConfigs changes individual keys. If a resource appears twice, all its entries are refused.
 	IncrementalAlterConfigs(ctx context.Context, c IncrementalAlterConfigs) ([]ConfigResult, error)
-	// AlterConfigs replaces all keys of each resource. Every mention of a resource that comes
-	// twice is refused.
+	// AlterConfigs replaces all keys of each resource. If a resource appears twice, all its entries are refused.
 	AlterConfigs(ctx context.Context, c AlterConfigs) ([]ConfigResult, error)
 }
 
@@ -117,15 +108,14 @@ type SecurityCommands interface {
 	AlterClientQuotas(ctx context.Context, alterations []QuotaAlteration, validateOnly bool) ([]QuotaResult, error)
 	// AlterUserScramCredentials returns one result per user, in order of first mention.
 	AlterUserScramCredentials(ctx context.Context, deletions []ScramDeletion, upsertions []ScramUpsertion) ([]UserResult, error)
-	// CreateACLs adds ACLs; one that exists already is a success. IDs are the store's to choose.
+	// CreateACLs adds ACLs and assigns their ids. Adding an ACL that already exists succeeds.
 	CreateACLs(ctx context.Context, acls []ACL) ([]error, error)
 	// DeleteACLs removes what the filters match.
 	DeleteACLs(ctx context.Context, filters []acl.Filter) ([]ACLDeletion, error)
-	// CreateDelegationToken makes a token. Ids are the caller's to choose; one that is taken
-	// is INVALID_REQUEST.
+	// CreateDelegationToken creates a token. The caller chooses the id; an id that is already in use gives INVALID_REQUEST.
 	CreateDelegationToken(ctx context.Context, t DelegationToken) error
-	// SetDelegationTokenExpiry moves the moment at which a token runs out, never past its
-	// maximum. A token that has gone stays so: DELEGATION_TOKEN_NOT_FOUND.
+	// SetDelegationTokenExpiry changes the expiry time of a token, but never past its maximum lifetime. It does not bring
+	// back a removed token, and returns DELEGATION_TOKEN_NOT_FOUND for one.
 	SetDelegationTokenExpiry(ctx context.Context, id string, expiryTimestampMs int64) error
 	// RemoveDelegationToken removes a token; removing one that is not there is a success.
 	RemoveDelegationToken(ctx context.Context, id string) error
@@ -134,8 +124,8 @@ type SecurityCommands interface {
 // ErrClosed is what commands return after Close.
 const ErrClosed = protocol.ErrBrokerNotAvailable
 
-// NewTopic asks for one topic. Either Partitions and ReplicationFactor (-1 is the
-// default of the cluster), or Assignments with both of them -1.
+// NewTopic describes a topic to create. Set either Partitions and ReplicationFactor (-1 means the cluster's default), or
+// Assignments, in which case the other two must be -1.
 type NewTopic struct {
 	Name              string
 	Partitions        int32
@@ -159,8 +149,8 @@ type CreateTopics struct {
 	OnDemand bool
 }
 
-// CreateTopicResult is the outcome for one topic. Without an error it also describes the new topic. After a mere
-// validation no topic has its ID.
+// CreateTopicResult is the outcome for one topic. If Err is nil, it also describes the new topic. With ValidateOnly, ID does
+// not belong to any existing topic.
 type CreateTopicResult struct {
 	Name              string
 	ID                protocol.UUID
@@ -265,8 +255,8 @@ type Reassignment struct {
 // AlterReassignments starts, replaces and cancels reassignments.
 type AlterReassignments struct {
 	Reassignments []Reassignment
-	// KeepReplicationFactor refuses targets of another size than the present one
-	// (AllowReplicationFactorChange=false of request version 1).
+	// KeepReplicationFactor refuses reassignments that would change the number of replicas
+	// (AllowReplicationFactorChange=false in request version 1).
 	KeepReplicationFactor bool
 }
 
@@ -276,7 +266,7 @@ type ReassignmentState struct {
 	Replicas, Adding, Removing []int32
 }
 
-// AssignReplicasToDirs tells where the replicas of Broker are.
+// AssignReplicasToDirs reports which log directories hold the replicas of Broker.
 type AssignReplicasToDirs struct {
 	Broker      int32
 	Epoch       int64
@@ -311,7 +301,7 @@ type AlterConfigs struct {
 // ProducerIDBlockSize is how many producer ids one allocation reserves.
 const ProducerIDBlockSize = 1000
 
-// ProducerIDBlock is Count producer ids from First on.
+// ProducerIDBlock is a range of Count producer ids that starts at First.
 type ProducerIDBlock struct {
 	First int64
 	Count int32

@@ -9,27 +9,26 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A table is a persistent hash table of pointers: a change copies one shard and the list
-// of shards and leaves the old table as it was. Shards are open-addressed arrays of
-// pointers, at most three quarters full, so that an entry costs eight bytes and a bit;
-// keys live in the entries.
+// A table is a persistent hash table of pointers: a change copies one shard and the list of shards, and leaves the old table
+// as it was. Shards are open-addressed arrays of pointers, at most three quarters full, so an entry costs somewhat more than
+// eight bytes. Keys are stored in the entries themselves.
 //
 // Within one [Draft] shards are copied at most once: a shard that carries the draft's token
 // is the draft's own and is written in place.
 type table[K comparable, T any] struct {
 	kind   *tableKind[K, T]
-	shards []*tableShard[T] // a power of two of them; nil shards are empty
-	owner  *draftToken      // whose shards slice this is
+	shards []*tableShard[T] // the length is a power of two; nil shards are empty
+	owner  *draftToken      // the draft that may modify the shards slice in place
 	count  int
 }
 
 type tableShard[T any] struct {
-	slots []*T // a power of two of them
+	slots []*T // the length is a power of two
 	count int
 	owner *draftToken
 }
 
-// tableKind has what is the same for a table and all its later versions.
+// tableKind holds the functions that a table shares with all its later versions.
 type tableKind[K comparable, T any] struct {
 	key  func(*T) K
 	hash func(K) uint64
@@ -48,7 +47,7 @@ var tableSeed = maphash.MakeSeed()
 
 func hashString(s string) uint64 { return maphash.String(tableSeed, s) }
 
-// hashUUID mixes both halves of an id; ids are the controller's own and random.
+// hashUUID mixes both halves of an id. That is enough because the controller chooses ids at random.
 func hashUUID(id protocol.UUID) uint64 {
 	h := binary.LittleEndian.Uint64(id[8:]) ^ bits.RotateLeft64(binary.LittleEndian.Uint64(id[:]), 29)
 	h *= 0x9e3779b97f4a7c15
@@ -186,7 +185,7 @@ func (t *table[K, T]) growShard(shard *tableShard[T]) {
 	}
 }
 
-// place puts an entry that is not there in a shard with room.
+// place inserts a new entry into a shard that has room for it.
 func (t *table[K, T]) place(shard *tableShard[T], entry *T) {
 	mask := uint64(len(shard.slots) - 1)
 	i := t.kind.hash(t.kind.key(entry)) >> 32 & mask

@@ -22,13 +22,13 @@ type Topic struct {
 	Partitions []*Partition
 }
 
-// IDOfName returns the id that an image uses for a topic to which the cluster has given none: a controller of Apache
-// Kafka gives no ids as long as inter.broker.protocol.version is below 2.8. Only this broker knows the id. Clients, other
-// brokers, ZooKeeper and disks get [Topic.GivenID].
+// IDOfName derives an id from a topic's name. Images use it for topics that have no id in the cluster: an Apache Kafka
+// controller assigns none while inter.broker.protocol.version is below 2.8. The derived id never leaves this broker.
+// Clients, other brokers, ZooKeeper and files on disk get [Topic.GivenID] instead.
 func IDOfName(name string) (id protocol.UUID) {
 	sum := sha256.Sum256([]byte(name))
 	copy(id[:], sum[:])
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8; those of Kafka have 4
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // UUID version 8; Kafka's ids are version 4
 	return id
 }
 
@@ -70,25 +70,26 @@ const (
 //
 // LeaderEpoch and PartitionEpoch never go back during the life of a topic id.
 type Partition struct {
-	// Replicas are the assigned brokers in order of preference; Replicas[0] is the
-	// preferred leader. During a reassignment they are target and origin together.
+	// Replicas are the assigned brokers in order of preference; Replicas[0] is the preferred leader. During a reassignment
+	// the list contains both the target replicas and the original ones.
 	Replicas []int32
 	// ISR are the in-sync replicas. Under our own controller at least one replica stays in sync, also while it is offline.
 	// Controllers of Apache Kafka may empty the list, see EligibleReplicas.
 	ISR []int32
-	// Adding and Removing are the two halves of a reassignment in progress; nil without.
+	// Adding and Removing are the replicas that a reassignment in progress adds and removes. Otherwise they are nil.
 	Adding, Removing []int32
 	// Directories are the log directories of Replicas, index by index (KIP-858). nil means that none is known. The zero
 	// id, DirectoryMigrating, means the same for one replica.
 	Directories []protocol.UUID
 
 	Leader int32
-	// LeaderEpoch is the number of the leadership, one higher with each election.
+	// LeaderEpoch increases by one with each election.
 	LeaderEpoch int32
 	// PartitionEpoch is one higher with each change of the partition's state.
 	PartitionEpoch int32
 	Recovery       LeaderRecoveryState
-	// Eligible is nil if there are no such replicas. Only controllers of Apache Kafka set it, so our own records do not have it.
+	// Eligible is nil if there are no eligible leader replicas. Only Apache Kafka's controllers set it, so our own records
+	// do not store it.
 	Eligible *EligibleReplicas
 }
 
@@ -96,7 +97,7 @@ type Partition struct {
 type EligibleReplicas struct {
 	// Leaders have all committed records, although they are not in sync.
 	Leaders []int32
-	// LastKnown are the last replicas in sync, for the time when Leaders is empty too.
+	// LastKnown are the last replicas that were in sync. They are used when Leaders is empty too.
 	LastKnown []int32
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// RegisterBroker registers a broker. version is the version that the image will have with the record in it. It becomes
-// the epoch of a new incarnation, unless an earlier one had it already; then the epoch is one higher.
+// RegisterBroker registers a broker. version is the version that the image will have once the record is applied. A new
+// incarnation of the broker gets it as its epoch, or the previous epoch plus one if that is higher.
 //
 // An earlier incarnation that is still in ISRs is first removed from them, as if it had been fenced, because the new one
 // may have lost records. If it is the only in-sync replica, it stays and keeps the leadership, in a new leader epoch
@@ -219,7 +219,7 @@ func (c *Controller) electLeaderless(m *metadata.Image, broker *metadata.Broker)
 	return records
 }
 
-// hasSession reports whether the broker is unfenced and was heard within the session timeout.
+// hasSession reports whether the broker is unfenced and has sent a heartbeat within the session timeout.
 func (c *Controller) hasSession(b *metadata.Broker) bool {
 	if b.ID == c.opts.LocalBroker {
 		// Two incarnations of the local broker cannot overlap: they share the controller's process and the lock on its
@@ -268,8 +268,8 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		records = append([]metadata.Record{changeBroker(b, false, true)}, c.leaveAll(m, b.ID)...)
 		s.shutdownVersion = m.Version() + 1
 	}
-	// Take only one of these steps at a time, or they would change the same partitions. The next heartbeat names the
-	// failures again.
+	// Take at most one of these steps per heartbeat, because two of them could change the same partition. Nothing is lost:
+	// the next heartbeat reports the failures again.
 	if len(records) == 0 && recovered && isActive(m, b.ID) {
 		records = c.electLeaderless(m, b)
 	}
@@ -282,7 +282,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	return records, result, nil
 }
 
-// othersLeave reports whether all active brokers but one have said in their last heartbeat that they are to stop.
+// othersLeave reports whether all active brokers except the given one set Leaving in their last heartbeat.
 func (c *Controller) othersLeave(m *metadata.Image, broker int32) bool {
 	for _, other := range m.Brokers() {
 		if s := c.sessions[other.ID]; other.ID != broker && isActive(m, other.ID) && (s == nil || !s.leaving) {
@@ -370,8 +370,8 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 	return nil
 }
 
-// BalanceLeaders elects the preferred leaders of partitions that another replica leads (auto.leader.rebalance.enable). It
-// reports more if it stopped at MaxElectionsPerTick.
+// BalanceLeaders elects the preferred leaders of partitions that another replica leads (auto.leader.rebalance.enable). The
+// result more is true if it stopped early, at MaxElectionsPerTick.
 func (c *Controller) BalanceLeaders(m *metadata.Image) (records []metadata.Record, more bool) {
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
@@ -391,8 +391,8 @@ func (c *Controller) BalanceLeaders(m *metadata.Image) (records []metadata.Recor
 	return records, false
 }
 
-// ElectUnclean elects leaders for partitions without one, also out-of-sync replicas, in topics that allow unclean
-// elections. It reports more if it stopped at MaxElectionsPerTick.
+// ElectUnclean elects leaders for leaderless partitions in topics that allow unclean elections. It may choose out-of-sync
+// replicas. The result more is true if it stopped early, at MaxElectionsPerTick.
 func (c *Controller) ElectUnclean(m *metadata.Image) (records []metadata.Record, more bool) {
 	for t := range m.Topics() {
 		unclean, known := false, false

@@ -20,7 +20,7 @@ func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.Inc
 		})
 }
 
-// alterEach carries out the alterations of a request. A resource that it names twice is not altered.
+// alterEach carries out the alterations of a request. A resource that appears twice in the request is not altered.
 func alterEach[A any](alterations []A, validateOnly bool, resourceOf func(A) metadata.ConfigResource, alter func(A) ([]metadata.Record, error)) ([]metadata.Record, []metadata.ConfigResult) {
 	asked := map[metadata.ConfigResource]int{}
 	for _, a := range alterations {
@@ -72,8 +72,8 @@ func (c *Controller) alterConfig(m *metadata.Image, resource metadata.ConfigReso
 	return records, nil
 }
 
-// CheckChanges returns an error if changes of one resource name a key twice, or set one to no value. Apache Kafka's brokers
-// find these errors. Its controllers do not, and take a key without a value for one that is to be removed.
+// CheckChanges returns an error if the changes for one resource contain a key twice, or set a key to null. In Apache Kafka
+// the broker makes these checks. The controller does not, and treats a null value as a deletion.
 func CheckChanges(changes []metadata.ConfigChange) error {
 	var null []string
 	seen := make(map[string]bool, len(changes))
@@ -92,7 +92,7 @@ func CheckChanges(changes []metadata.ConfigChange) error {
 	return nil
 }
 
-// CheckEntries is CheckChanges for all keys that a resource is to have.
+// CheckEntries is like CheckChanges, but for a complete replacement of a resource's keys.
 func CheckEntries(entries []metadata.ConfigEntry) error {
 	changes := make([]metadata.ConfigChange, len(entries))
 	for i, e := range entries {
@@ -145,7 +145,7 @@ func (c *Controller) changeValue(t metadata.ResourceType, old map[string]string,
 	return &next, nil
 }
 
-// appendMissing adds those of more that list does not have.
+// appendMissing appends each element of more that is not yet in list.
 func appendMissing(list, more []string) []string {
 	have := make(map[string]bool, len(list)+len(more))
 	for _, part := range list {

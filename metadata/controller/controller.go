@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a Controller. The zero value of each field means its default.
+// Options configure a Controller. The zero value of a field selects its default, which is given after the semicolon.
 type Options struct {
 	DefaultPartitions        int32 // num.partitions; 1
 	DefaultReplicationFactor int16 // default.replication.factor; 1
@@ -23,8 +23,8 @@ type Options struct {
 	Features []metadata.FeatureRange
 	// SessionTimeout is broker.session.timeout.ms; 9 s.
 	SessionTimeout time.Duration
-	// LocalBroker is the broker in the same process as the controller. It is alive as long
-	// as the controller is, and never fenced for its silence. -1 if there is none.
+	// LocalBroker is the broker in the same process as the controller, or -1 if there is none. It is alive as long as the
+	// controller is, and is never fenced for missing heartbeats.
 	LocalBroker int32
 	// MaxElectionsPerTick bounds the elections of one Tick; 1000.
 	MaxElectionsPerTick int
@@ -44,14 +44,14 @@ type Controller struct {
 type session struct {
 	epoch           int64
 	lastHeard       time.Time
-	imageVersion    int64 // of the broker's last heartbeat
-	shutdownVersion int64 // of the image at the start of its controlled shutdown; -1 without
-	// failed are the replicas that the broker cannot serve, by its last heartbeat. isInherited is true until the first
-	// heartbeat to this controller: the broker may have reported failures to the controller before, which this one does
-	// not know.
+	imageVersion    int64 // as reported in the broker's last heartbeat
+	shutdownVersion int64 // image version at the start of the broker's controlled shutdown, or -1
+	// failed holds the replicas that the broker cannot serve, according to its last heartbeat. isInherited is true until
+	// this controller gets the first heartbeat: the broker may have reported failures to the previous controller, and this
+	// controller does not know about them.
 	failed      map[protocol.TopicPartition]bool
 	isInherited bool
-	leaving     bool // by the last heartbeat
+	leaving     bool // as reported in the last heartbeat
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.
@@ -106,8 +106,8 @@ func New(opts Options) *Controller {
 	return &Controller{opts: opts, sessions: map[int32]*session{}}
 }
 
-// Activate gives every registered broker a fresh session. A new controller calls it, and one that has not heard its
-// brokers for a while.
+// Activate gives every registered broker a fresh session. It is called when a controller takes over, and after a pause in
+// which the controller could not receive heartbeats.
 func (c *Controller) Activate(m *metadata.Image) {
 	clear(c.sessions)
 	for _, b := range m.Brokers() {
@@ -115,8 +115,8 @@ func (c *Controller) Activate(m *metadata.Image) {
 	}
 }
 
-// SilentSince moves the start of a broker's session back to an earlier time, after Activate. The broker in the process of
-// a lost controller is then fenced no later than others.
+// SilentSince backdates a broker's last heartbeat after Activate. It is used for the broker that shared a process with the
+// failed controller, so that fencing this broker takes no longer than fencing any other.
 func (c *Controller) SilentSince(broker int32, since time.Time) {
 	if s := c.sessions[broker]; s != nil && since.Before(s.lastHeard) {
 		s.lastHeard = since
@@ -131,7 +131,7 @@ func (c *Controller) LastHeard(broker int32) time.Time {
 	return time.Time{}
 }
 
-// Serves notes that a broker serves an image of a version. The caller may know that before the next heartbeat says so.
+// Serves records the image version that a broker serves. The caller may learn it before the next heartbeat reports it.
 func (c *Controller) Serves(broker int32, version int64) {
 	if s := c.sessions[broker]; s != nil {
 		s.imageVersion = max(s.imageVersion, version)
@@ -160,7 +160,7 @@ func isActive(m *metadata.Image, id int32) bool {
 	return b != nil && !b.Fenced && !b.InControlledShutdown
 }
 
-// activeOf returns those of ids that are active, in order.
+// activeOf returns the active brokers among ids, in the same order.
 func activeOf(m *metadata.Image, ids []int32) []int32 {
 	for i, id := range ids {
 		if !isActive(m, id) {
@@ -181,8 +181,8 @@ func (c *Controller) uncleanElection(m *metadata.Image, topic string) bool {
 	return strings.EqualFold(strings.TrimSpace(c.topicConfig(m, topic, "unclean.leader.election.enable")), "true")
 }
 
-// topicConfig returns the effective value of a key for a topic on this controller: the topic's own, else this broker's,
-// else the default of all brokers, else the static one.
+// topicConfig returns the effective value of a key for a topic. It looks at the topic's configuration, then this broker's,
+// then the cluster-wide broker default, and finally the static configuration.
 func (c *Controller) topicConfig(m *metadata.Image, topic, key string) string {
 	if v, ok := m.Config(metadata.TopicResource, topic)[key]; ok {
 		return v

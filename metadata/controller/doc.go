@@ -5,8 +5,8 @@
 // the decision and the result for the caller. It changes no metadata and never blocks. Time, randomness and new ids come
 // from [Options]. A store applies the records, or drops them.
 //
-// The only state of a Controller is a session for each broker, with the time of its last heartbeat. No log keeps
-// sessions, so a new controller gives every broker a fresh one.
+// The only state of a Controller is a session for each broker, with the time of its last heartbeat. Sessions are not stored
+// in any log, so a new controller gives every broker a fresh one.
 //
 // A Controller is used by one goroutine at a time.
 package controller

@@ -11,9 +11,10 @@ import (
 type electionRule int
 
 const (
-	// The zero rule keeps a leader that can lead without loss, and else elects the first in-sync replica that can.
+	// The zero rule keeps the leader if it can lead without data loss. Otherwise it elects the first in-sync replica that is
+	// able to lead.
 	_ electionRule = iota
-	// electPreferred elects the preferred replica if that can lead without loss.
+	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
 	// electUnclean is the zero rule, but takes the first replica that is alive if no in-sync replica can lead.
 	electUnclean
@@ -33,8 +34,8 @@ type partitionChange struct {
 	// directory must be online.
 	acceptable func(int32) bool
 	rule       electionRule
-	// active, if not nil, is a broker that counts as active, with the directories that it has here. The change that made
-	// it active is not in the image yet.
+	// active, if not nil, is a broker that is treated as active, with the directories given in this struct. It is needed
+	// when the change that activates the broker is not in the image yet.
 	active *metadata.Broker
 
 	// The wanted state. newPartitionChange sets it to the present one.
@@ -130,7 +131,7 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	return metadata.NoLeader, false
 }
 
-// isGood reports whether a broker can lead without loss.
+// isGood reports whether a broker can lead without data loss.
 func (b *partitionChange) isGood(id int32) bool { return slices.Contains(b.isr, id) && b.mayLead(id) }
 
 func (b *partitionChange) mayLead(id int32) bool {
@@ -173,7 +174,7 @@ func (b *partitionChange) assign(r *metadata.PartitionChangeRecord) {
 				dirs[i] = defaultDirectory(b.image.Broker(id))
 			}
 		}
-		// The length of the list must follow that of the replicas, even if no entry differs.
+		// The list of directories must stay as long as the list of replicas, even if no entry differs.
 		if !slices.Equal(dirs, old.Directories) && (len(old.Directories) > 0 || !allUnassigned(dirs)) {
 			r.Directories = dirs
 		}

@@ -104,7 +104,7 @@ func (c *Controller) checkISRChange(m *metadata.Image, t *metadata.Topic, leader
 		if !isActive(m, member.Broker) || member.Epoch != -1 && member.Epoch != m.Broker(member.Broker).Epoch {
 			return protocol.ErrIneligibleReplica
 		}
-		// The leader may have proposed this follower before it heard that the follower's replica has failed.
+		// The leader may have proposed this follower before it learned that the follower's replica had failed.
 		if !p.InISR(member.Broker) && (!m.Broker(member.Broker).HasDirectory(p.Directory(member.Broker)) ||
 			c.hasFailed(member.Broker, protocol.TopicPartition{Topic: t.Name, Partition: change.Partition})) {
 			return protocol.ErrIneligibleReplica
@@ -188,12 +188,12 @@ func (c *Controller) electLeader(m *metadata.Image, topic string, number int32, 
 
 // AlterPartitionReassignments starts, replaces and cancels reassignments; see metadata.Store.
 //
-// During a reassignment the replicas of a partition are the target and the origin together; Adding and Removing say which
-// of them come and go. The ISR change that brings the whole target in sync completes the reassignment.
+// During a reassignment, Replicas contains both the target replicas and the original ones; Adding and Removing list those
+// that are joining and leaving. The ISR change that brings all target replicas in sync completes the reassignment.
 func (c *Controller) AlterPartitionReassignments(m *metadata.Image, cmd metadata.AlterReassignments) ([]metadata.Record, []metadata.PartitionResult) {
 	var records []metadata.Record
 	results := make([]metadata.PartitionResult, len(cmd.Reassignments))
-	made := map[protocol.TopicPartition]int{} // places in records
+	made := map[protocol.TopicPartition]int{} // index into records
 	for i, r := range cmd.Reassignments {
 		record, err := c.reassign(m, &r, cmd.KeepReplicationFactor)
 		results[i] = metadata.PartitionResult{TopicPartition: r.TopicPartition, Err: err}
@@ -269,13 +269,14 @@ func startReassignment(m *metadata.Image, b *partitionChange, target []int32, ke
 	if current := len(without(p.Replicas, p.Adding)); keepReplicationFactor && len(target) != current {
 		return protocol.Errorf(protocol.ErrInvalidReplicationFactor, "The replication factor is changed from %d to %d", current, len(target))
 	}
-	// A new target replaces one in progress. The origin stays the same (KIP-455), so that a cancellation returns to it.
-	// KRaft takes all present replicas as the origin, and its cancellation then keeps some replicas of the first target.
+	// A new target replaces the one in progress. The original replicas stay the same (KIP-455), so a cancellation returns to
+	// them. KRaft differs: it treats all current replicas as the original ones, so its cancellation keeps some replicas of
+	// the first target.
 	origin := without(p.Replicas, p.Adding)
 	b.adding, b.removing = without(target, origin), without(origin, target)
 	b.replicas = slices.Concat(target, b.removing)
-	// Replicas that only the replaced target had leave at once. If no other replica is in sync, they stay, marked as
-	// removing, until the new target is.
+	// Replicas that belonged only to the replaced target are dropped at once. But if they are the only in-sync replicas,
+	// they stay, marked as removing, until the new target is in sync.
 	if b.isr = without(p.ISR, without(p.Replicas, b.replicas)); len(b.isr) == 0 {
 		b.isr = p.ISR
 		b.removing = append(b.removing, p.ISR...)

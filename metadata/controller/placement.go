@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// placer places replicas as KRaft's striped placer does: over racks in turn, and within a rack over brokers in turn.
-// Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced one.
-// Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. One that an
+// placer places replicas like KRaft's striped placer: round-robin over racks, and round-robin over the brokers within a
+// rack. Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced broker.
+// Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. A broker that an
 // operator has drained gets no replicas.
 type placer struct {
 	rng      *rand.Rand
@@ -29,7 +29,7 @@ type placerRack struct {
 	fenced, unfenced placerList
 }
 
-// placerList returns each of its brokers once in an epoch, and begins each epoch one broker further.
+// placerList returns each of its brokers at most once per placer epoch. Each epoch starts one broker later in the list.
 type placerList struct {
 	brokers              []int32
 	index, offset, epoch int
@@ -92,9 +92,9 @@ func newPlacer(m *metadata.Image, rng *rand.Rand) *placer {
 	return p
 }
 
-// check returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker counts as one that
-// has left already: if topics were created on it where too few others are there, it could not be removed. Apache Kafka treats a
-// broker whose directories are all cordoned in the same way.
+// check returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker is treated
+// as if it had already left. If it were used whenever there are too few other brokers, it could not be removed afterwards.
+// Apache Kafka treats a broker whose directories are all cordoned in the same way.
 func (p *placer) check(replicationFactor int) string {
 	switch {
 	case replicationFactor <= 0:
@@ -113,7 +113,7 @@ func (p *placer) check(replicationFactor int) string {
 	return ""
 }
 
-// drainedHint ends a sentence with the drained brokers, and says how they get replicas again.
+// drainedHint returns the end of an error message. It lists the drained brokers and the command that undrains them.
 func (p *placer) drainedHint() string {
 	ids := make([]string, len(p.drained))
 	for i, id := range p.drained {

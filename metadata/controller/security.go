@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Bounds of Kafka on SCRAM iterations.
+// Kafka's limits on SCRAM iterations.
 const (
 	minScramIterations = 4096
 	maxScramIterations = 16384

@@ -285,7 +285,7 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 		refused = append(refused, metadata.DeleteTopicResult{Name: ref.Name, ID: ref.ID,
 			Err: &protocol.Error{Code: protocol.ErrInvalidRequest, Message: message}})
 	}
-	// asked counts each reference. meant counts all references to a topic, by name and by id.
+	// asked counts how often each exact reference occurs. meant counts the references to each topic, by name or by id.
 	asked := map[metadata.TopicRef]int{}
 	for _, ref := range refs {
 		asked[ref]++

@@ -5,7 +5,7 @@
 // It only reads, through an fs.FS. The files may contain anything, so lengths are checked against the data that is there
 // before memory is allocated for them.
 //
-// The log of a stopped node does not say how much of it was committed. [Read] returns all of it, which is right for a
-// controller that was alone. If a quorum kept the log, the newest copy is used, as raftstore.Inherited explains.
-// [Metadata] says how new this copy is, and which nodes kept the others.
+// The log of a stopped node does not say how much of it was committed. [Read] returns all of it, which is correct if the
+// cluster had a single controller. If a quorum kept the log, the newest copy is used, as raftstore.Inherited explains.
+// [Metadata] says how recent this copy is, and which nodes kept the other copies.
 package kraftimport

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// model collects the state of the cluster while the log is read. Apache Kafka's records may come in an order that ours
-// may not have, so they are all applied here first.
+// model collects the state of the cluster while the log is read. Apache Kafka's records may come in an order that is not
+// valid for our records, so they are all applied to the model first and converted afterwards.
 type model struct {
 	brokers  map[int32]*metadata.Broker
 	topics   map[protocol.UUID]*topic
@@ -165,7 +165,8 @@ func (m *model) records() []metadata.Record {
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.brokers)) {
 		b := *m.brokers[id]
-		b.Epoch = 0 // an offset of the old log, which the versions of the new image would have to pass first
+		// Apache's epoch is an offset in the old log, and the versions of the new image would first have to exceed it.
+		b.Epoch = 0
 		out = append(out, &metadata.BrokerRecord{Broker: b})
 	}
 	out = append(out, m.topicRecords()...)
@@ -205,7 +206,7 @@ func (m *model) topicRecords() []metadata.Record {
 		for n := range int32(len(t.partitions)) {
 			p := t.partitions[n]
 			if p == nil {
-				break // a gap: Kafka has none, and the rest would not be reachable
+				break // Kafka leaves no gaps, and the partitions after one would be unreachable
 			}
 			if len(p.ISR) == 0 {
 				// With eligible leader replicas the ISR may be empty; ours never is.

@@ -27,13 +27,13 @@ var ErrNewer = kraftlog.ErrNewer
 
 // Metadata is the content of a metadata log.
 type Metadata struct {
-	// Records make the cluster's image out of an empty one. They do not name the cluster:
-	// its id is in meta.properties, not in the log.
+	// Records build the cluster's image from an empty one. They do not include the cluster id, which is in meta.properties
+	// and not in the log.
 	Records []metadata.Record
 	// NextOffset is the offset after the last record read, Epoch the leader epoch of the last batch.
 	NextOffset int64
 	Epoch      int32
-	// Voters are the nodes that kept the log together, in order; nil if the directory does not say.
+	// Voters are the nodes that replicated the log, in ascending order. It is nil if the directory does not list them.
 	Voters []int32
 }
 
@@ -107,7 +107,7 @@ type reader struct {
 	model *model
 	next  int64 // offset of the next record of the log
 	epoch int32
-	// voters are those of the last record that names them; nil if they are static.
+	// voters come from the last voters record. The slice is nil if the quorum is static.
 	voters []int32
 	buf    protocol.RecordsBuffer
 	batch  []byte
@@ -131,8 +131,8 @@ func (r *reader) readSegments(dir fs.FS, segments []segment) error {
 	return nil
 }
 
-// readFile reads the records of a file from offset from on, or all records of a checkpoint if from is -1. If last is
-// true, the end of the file may be torn.
+// readFile reads the records of a file, starting at the offset given by from. If from is -1, the file is a checkpoint and
+// all its records are read. If last is true, a torn batch at the end of the file is tolerated.
 func (r *reader) readFile(dir fs.FS, name string, from int64, last bool) error {
 	f, err := dir.Open(name)
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *reader) readBatch(src *bufio.Reader, left int64) ([]byte, protocol.Reco
 	if size > left || size < protocol.BatchOverhead {
 		return nil, h, errTorn
 	}
-	// size is at most left, what remains of an existing file, so this allocates no more than the file has.
+	// size was checked against the remaining length of the file, so a corrupt value cannot cause a larger allocation.
 	r.batch = slices.Grow(r.batch[:0], int(size))[:size]
 	if _, err := io.ReadFull(src, r.batch); err != nil {
 		return nil, h, errTorn

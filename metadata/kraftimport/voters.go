@@ -10,10 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// quorumStateName is the file in which Apache Kafka notes its vote, and static voters.
+// quorumStateName is the file in which Apache Kafka stores its vote and the voters of a static quorum.
 const quorumStateName = "quorum-state"
 
-// readStaticVoters returns the voters that quorum-state names. From kraft.version=1 on they are in the log instead.
+// readStaticVoters returns the voters listed in quorum-state. Since kraft.version=1 they are in the log instead.
 func readStaticVoters(dir fs.FS) ([]int32, error) {
 	content, err := fs.ReadFile(dir, quorumStateName)
 	if errors.Is(err, fs.ErrNotExist) {

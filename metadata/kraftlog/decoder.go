@@ -36,7 +36,7 @@ func (d *decoder) nullableString() *string {
 	return &s
 }
 
-// string refuses null.
+// string reads a string that must not be null.
 func (d *decoder) string() string { return string(d.String(true)) }
 
 // ids returns a list of brokers, nil if it is null.

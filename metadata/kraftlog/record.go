@@ -38,7 +38,7 @@ type PartitionChange struct {
 func (c *PartitionChange) Apply(p *metadata.Partition) *metadata.Partition {
 	next := p.Merge(&c.PartitionChangeRecord)
 	if len(next.Directories) != len(next.Replicas) {
-		next.Directories = nil // a cluster with a metadata.version before 3.7 does not know them
+		next.Directories = nil // directories are not tracked before metadata.version 3.7
 	}
 	if c.Eligible == nil && c.LastKnown == nil {
 		return next
@@ -57,11 +57,11 @@ func (c *PartitionChange) Apply(p *metadata.Partition) *metadata.Partition {
 	return next
 }
 
-// ClearEligible empties the [metadata.EligibleReplicas] of the partitions of a topic, or of all topics if it names none.
-// As with any other change, the partition epoch of each partition that had some grows by one.
+// ClearEligible empties the [metadata.EligibleReplicas] of the partitions of a topic, or of all topics if Topic is empty. As
+// with any other change, the partition epoch of each affected partition increases by one.
 type ClearEligible struct{ Topic string }
 
-// Apply returns the partition as it is after the change, or p itself if that had nothing to clear.
+// Apply returns the partition as it is after the change, or p itself if there was nothing to clear.
 func (*ClearEligible) Apply(p *metadata.Partition) *metadata.Partition {
 	if p.Eligible == nil {
 		return p
@@ -111,7 +111,7 @@ const (
 // newest is the newest version of each record that this program can read; 0 for records that are not listed.
 var newest = map[uint64]uint64{keyRegisterBroker: 4, keyPartition: 2, keyPartitionChange: 2, keyBrokerRegistrationChange: 3}
 
-// frame reads what stands before the fields of a record.
+// frame reads the header that precedes the fields of a record.
 func (d *decoder) frame() (key, version uint64, err error) {
 	frame := uint64(d.Uvarint())
 	key, version = uint64(d.Uvarint()), uint64(d.Uvarint())

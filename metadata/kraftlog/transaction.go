@@ -12,7 +12,8 @@ type Reader struct {
 // InTransaction reports whether a transaction has begun and has not ended.
 func (r *Reader) InTransaction() bool { return r.inTransaction }
 
-// Read decodes the value of a record that is no control record. It calls apply for each record that is in force now.
+// Read decodes the value of a record, which must not be a control record. It calls apply for each record that takes effect
+// as a result: none inside a transaction, and all records of the transaction when it ends.
 func (r *Reader) Read(value []byte, apply func(Record) error) error {
 	in := newDecoder(value)
 	key, version, err := in.frame()

@@ -17,9 +17,9 @@ import (
 
 // RegisterBroker implements metadata.Store. The controllers register every broker fenced.
 //
-// They refuse another process with the id of a registered broker until its session has expired, 9 seconds after its last
-// heartbeat, also after a clean stop. They would take one with the incarnation id of the process before at once. But that
-// keeps the old registration, with the mark of the controlled shutdown, and then no leader takes the broker into an ISR.
+// After a restart, even a clean one, the controllers refuse the new process until the session of the old one has expired, 9
+// seconds after its last heartbeat. They would accept it at once if it reused the old incarnation id. But that would keep
+// the old registration, which is marked as in controlled shutdown, and no leader would add the broker to an ISR.
 func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistration) (epoch int64, err error) {
 	if err := checkEndpoints(in.Endpoints); err != nil {
 		return 0, err
@@ -36,7 +36,7 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 	for _, e := range in.Endpoints {
 		r.Listeners = append(r.Listeners, kmsg.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: uint16(e.Port), SecurityProtocol: int16(e.SecurityProtocol)})
 	}
-	for _, f := range s.opts.Features { // those of the registration with the levels that this store supports
+	for _, f := range s.opts.Features { // not in.Features: Open has narrowed these to what this store supports
 		r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	if in.Rack != "" {
@@ -62,8 +62,8 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 // BrokerEpoch returns the epoch of this broker's registration, -1 if it has none.
 func (s *Store) BrokerEpoch() int64 { return s.registered.Load() }
 
-// checkEndpoints returns an error for a listener that the controllers would not take. Some controllers do not refuse such a
-// registration, but take it for a fault of their own and resign.
+// checkEndpoints returns an error for a listener that the controllers would not accept. Some controllers do not reject such
+// a registration, but treat it as an internal fault and resign.
 func checkEndpoints(endpoints []metadata.Endpoint) error {
 	if len(endpoints) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidRegistration, "no listener is advertised")
@@ -82,7 +82,7 @@ func checkEndpoints(endpoints []metadata.Endpoint) error {
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	// After an error the heartbeat is sent nevertheless. Without it, the broker would lose all its other leaderships.
+	// Send the heartbeat even if this report fails. Otherwise the broker would also lose all its other leaderships.
 	if err := s.reportFailures(ctx, &h); err != nil && time.Since(time.UnixMilli(s.warned.Swap(time.Now().UnixMilli()))) > heartbeatWarnings {
 		s.logger.Warn("the controller does not take the failures of replicas; they are reported again", "replicas", len(h.FailedReplicas), "err", err)
 	}
@@ -106,12 +106,12 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	return metadata.BrokerHeartbeatResult{IsCaughtUp: beat.IsCaughtUp, IsFenced: beat.IsFenced, ShouldShutDown: beat.ShouldShutdown}, err
 }
 
-// heartbeatWarnings is how long heartbeats must have had no errors before the next one is logged.
+// heartbeatWarnings is how long heartbeats must have been free of errors before another error is logged.
 const heartbeatWarnings = 10 * time.Second
 
-// reportFailures tells the controllers which replicas have failed alone. Their requests know only directories that fail, so
-// these replicas are assigned to a lost one, and others take over. When a replica is back in service, the broker assigns it
-// to its directory again.
+// reportFailures tells the controllers about replicas that have failed individually. Their protocol can only express the
+// failure of a whole directory, so these replicas are assigned to DirectoryLost, which makes other replicas take over. When
+// a replica is back in service, the broker assigns it to its real directory again.
 func (s *Store) reportFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	lost := metadata.AssignReplicasToDirs{Broker: h.ID, Epoch: h.Epoch}
 	image := s.Image()
@@ -143,7 +143,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	}
 	removed := answer.(*kmsg.UnregisterBrokerResponse)
 	if mayRepeat && protocol.ErrorCode(removed.ErrorCode) == protocol.ErrBrokerIDNotRegistered && known != nil {
-		return nil // the attempt before has removed it
+		return nil // an earlier attempt removed it
 	}
 	return errorOf(removed.ErrorCode, removed.ErrorMessage)
 }
@@ -166,7 +166,8 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 	return metadata.ProducerIDBlock{First: block.ProducerIDStart, Count: block.ProducerIDLen}, nil
 }
 
-// refusedFeature begins the message of a controller that refuses an update. The handler of the request adds it again.
+// refusedFeature is the prefix of a controller's message for a refused update. It is stripped here because our request
+// handler adds it again.
 const refusedFeature = "The update failed for all features since the following feature had an error: "
 
 // UpdateFeatures implements metadata.Store.
@@ -202,7 +203,7 @@ func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUp
 	return results, nil
 }
 
-// describeTimeout bounds a question about the quorum.
+// describeTimeout limits the duration of a DescribeQuorum request.
 const describeTimeout = 5 * time.Second
 
 // Quorum implements metadata.QuorumStore.

@@ -14,8 +14,8 @@ type builder struct {
 	draft    *metadata.Draft
 	features []metadata.FeatureRange // supported
 	changed  bool                    // the image differs from the one before
-	// early are partitions that came before one with a lower number, by topic and number. A snapshot has the partitions of
-	// a topic in any order, and an image has no gaps.
+	// early buffers partitions that arrived before a lower-numbered one, by topic and number. A snapshot lists the
+	// partitions of a topic in any order, but an image must not have gaps.
 	early map[protocol.UUID]map[int32]*metadata.Partition
 }
 
@@ -48,7 +48,7 @@ func (b *builder) apply(record kraftlog.Record) error {
 	return fmt.Errorf("%w: %T", kraftlog.ErrNewer, record)
 }
 
-// putPartition sets the whole state of a partition, or keeps it until those with lower numbers are there.
+// putPartition sets the whole state of a partition, or buffers it until all lower-numbered partitions have arrived.
 func (b *builder) putPartition(r *kraftlog.Partition) error {
 	topic := b.draft.Topic(r.TopicID)
 	if topic == nil || r.Number < 0 {

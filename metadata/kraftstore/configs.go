@@ -11,9 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Controllers of Apache Kafka check the settings of topics and groups, but store those of brokers as they are: there, the
-// broker that gets the request checks them. It also refuses settings without a value, for all resources. So does this store. It also works out changes of lists for settings that only
-// this program has, because the controllers do not know that these are lists.
+// Apache Kafka's controllers validate the settings of topics and groups, but store broker settings unchecked. In Apache
+// Kafka, the broker that receives the request validates those, and also refuses null values for every kind of resource. This
+// store does the same. It also resolves append and subtract operations on settings that only this program has, because the
+// controllers do not know that these settings are lists.
 
 // ownPrefix begins the names of settings that only this program has.
 const ownPrefix = "barnabas."
@@ -24,19 +25,19 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	r.Version, r.ValidateOnly = r.MaxVersion(), in.ValidateOnly
 	if slices.ContainsFunc(in.Alterations, changesOwnList) {
-		if err := s.refresh(ctx); err != nil { // the list may have been changed by way of another broker a moment ago
+		if err := s.refresh(ctx); err != nil { // another broker may have just changed the list
 			return nil, err
 		}
 	}
-	var sent []int // places in results
-	// All brokers are checked at once, because a resource that is named twice must not be altered.
+	var sent []int // indexes into results
+	// Check all broker resources in one call, so that a resource that appears twice is detected and not altered.
 	records, checked := s.decider.IncrementalAlterConfigs(s.Image(), metadata.IncrementalAlterConfigs{
 		Alterations: slices.DeleteFunc(slices.Clone(in.Alterations), func(a metadata.ConfigAlteration) bool { return a.Resource.Type != metadata.BrokerResource })})
 	type setting struct {
 		metadata.ConfigResource
 		name string
 	}
-	values := map[setting]*string{} // of our own settings, as they will be
+	values := map[setting]*string{} // new values of the settings that start with ownPrefix
 	for _, record := range records {
 		if c := record.(*metadata.ConfigRecord); strings.HasPrefix(c.Name, ownPrefix) {
 			values[setting{c.Resource, c.Name}] = c.Value
@@ -84,14 +85,14 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return results, nil
 }
 
-// changesOwnList reports whether an alteration adds something to a list that only this program knows, or removes something.
+// changesOwnList reports whether an alteration appends to or subtracts from a list that only this program knows.
 func changesOwnList(a metadata.ConfigAlteration) bool {
 	return slices.ContainsFunc(a.Changes, func(c metadata.ConfigChange) bool {
 		return strings.HasPrefix(c.Name, ownPrefix) && (c.Op == metadata.ConfigAppend || c.Op == metadata.ConfigSubtract)
 	})
 }
 
-// setErrors takes over the errors of resources that were sent to the controller.
+// setErrors copies the controller's errors into the results of the resources that were sent to it.
 func setErrors(results []metadata.ConfigResult, sent []int, errs map[metadata.ConfigResource]error) {
 	for _, i := range sent {
 		err, answered := errs[results[i].Resource]
@@ -107,7 +108,7 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	results := make([]metadata.ConfigResult, len(in.Replacements))
 	r := kmsg.NewPtrAlterConfigsRequest()
 	r.Version, r.ValidateOnly = r.MaxVersion(), in.ValidateOnly
-	var sent []int // places in results
+	var sent []int // indexes into results
 	_, checked := s.decider.AlterConfigs(s.Image(), metadata.AlterConfigs{
 		Replacements: slices.DeleteFunc(slices.Clone(in.Replacements), func(a metadata.ConfigReplacement) bool { return a.Resource.Type != metadata.BrokerResource })})
 	for i, a := range in.Replacements {
@@ -186,7 +187,7 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 	return results, nil
 }
 
-// entityKey returns a text that is the same for the same entity in any order.
+// entityKey returns a string that identifies an entity regardless of the order of its components.
 func entityKey(entity []metadata.QuotaComponent) string {
 	parts := make([]string, len(entity))
 	for i, part := range entity {

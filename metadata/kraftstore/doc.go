@@ -7,6 +7,6 @@
 // [replica] is the pure core, which turns bytes of the log into images. [quorum] finds the active controller and keeps
 // the connections to it.
 //
-// The log is copied record by record, so a record or a feature level that this program does not know ends the store with
-// an error. An image that lacks a change could make the broker lead with old data.
+// Every record of the log must be applied, so a record or a feature level that this program does not know stops the store
+// with an error. If the store skipped a change, the broker could lead partitions with stale data.
 package kraftstore

@@ -17,10 +17,10 @@ import (
 const (
 	// fetchWait is how long the controller may wait for new records.
 	fetchWait = 500 * time.Millisecond
-	// fetchTimeout is how long after that a controller that does not answer is given up, as controller.quorum.fetch.timeout.ms
-	// is by default.
+	// fetchTimeout is how much longer than fetchWait the store waits before it gives up on a controller. It is the default
+	// of controller.quorum.fetch.timeout.ms.
 	fetchTimeout = 2 * time.Second
-	// fetchMaxBytes is asked for at once. A larger batch comes as a whole.
+	// fetchMaxBytes is the size limit of one fetch. A larger batch is still returned whole.
 	fetchMaxBytes = 1 << 20
 	// maxSearchPause is the longest pause between two attempts to find the active controller.
 	maxSearchPause = 500 * time.Millisecond
@@ -67,7 +67,8 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// followAt fetches from one controller until it fails or is not the active one. served reports whether it was.
+// followAt fetches from one controller until a fetch fails or the controller turns out not to be active. The result served
+// is true if at least one fetch succeeded.
 func (f *follower) followAt(ctx context.Context, address string) (served bool, err error) {
 	dialing, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -143,14 +144,14 @@ func (f *follower) take(p *kmsg.FetchResponseTopicPartition) error {
 		defer close(f.ready)
 		f.ready = nil
 	default:
-		return nil // no image is shown before it has all that was committed
+		return nil // publish no image until the replica has caught up with the high watermark
 	}
 	f.advanced(f.replica.applied)
 	return nil
 }
 
-// readSnapshot replaces the replica by a snapshot of the log before end. A broker gets one when it starts, and when it was
-// away for so long that the log has been cut.
+// readSnapshot replaces the replica with the snapshot that ends at the given position. The controller sends a snapshot when
+// the broker starts, and when the broker was away so long that the records it needs have been deleted.
 func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, epoch int32) error {
 	s, err := f.replica.beginSnapshot(end)
 	if err != nil {
@@ -199,14 +200,14 @@ func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, ep
 
 var errAnswer = errors.New("the controller's answer does not fit the request")
 
-// request sends a request of the follower, which gives up a controller that does not answer.
+// request sends one of the follower's requests, with a timeout in case the controller does not answer.
 func request(ctx context.Context, conn Conn, r kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchWait+fetchTimeout)
 	defer cancel()
 	return conn.Request(ctx, r)
 }
 
-// fetchRequest asks for the records after at.
+// fetchRequest builds a request for the records that start at the given position.
 func (s *Store) fetchRequest(at position, epoch int32) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version, r.ClusterID, r.ReplicaState.ID = r.MaxVersion(), &s.opts.ClusterID, s.opts.NodeID

@@ -21,15 +21,15 @@ type Conn interface {
 
 // quorum finds the active controller and keeps the connections for commands to it.
 //
-// Only the goroutine that follows the log searches: a controller that serves its Fetch is the active one. The others name
-// the leader that they know, which may be one that has just died.
+// Only the goroutine that follows the log searches for it: the controller that serves its Fetch is the active one. Any other
+// controller replies with the last leader it knows, which may have just died.
 type quorum struct {
 	dial func(ctx context.Context, address string) (Conn, error)
 
 	mu        sync.Mutex
 	closed    bool
-	addresses []string // of controllers: those that the configuration names, then those in the log
-	seeds     int      // how many of addresses the configuration names
+	addresses []string // controller addresses: first from the configuration, then from the log
+	seeds     int      // how many entries of addresses come from the configuration
 	active    string   // address of the active controller; "" while none is known
 	leaderID  int32    // of the newest epoch, -1 if not known
 	epoch     int32    // of the log, the newest that is known
@@ -85,7 +85,7 @@ func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if epoch < q.epoch || epoch == q.epoch && q.leaderID >= 0 && q.leaderID != id {
-		return // a controller that has not heard of a newer epoch still names the leader before
+		return // this controller has not seen the newer epoch and still reports the previous leader
 	}
 	address := ""
 	for _, e := range endpoints {
@@ -94,7 +94,9 @@ func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 		}
 	}
 	if epoch == q.epoch && q.leaderID == id && (address == "" || slices.Contains(q.addresses, address)) {
-		return // next returns its address in turn. It may have died, and the others do not know that yet.
+		// Set no hint: q.next will get to this address anyway, and the leader may have died without the other controllers
+		// knowing yet.
+		return
 	}
 	q.epoch, q.leaderID, q.hint = epoch, id, address
 }
@@ -117,8 +119,8 @@ func (q *quorum) lost(address string) {
 	}
 }
 
-// setActive wakes those that wait for an active controller, and ends requests to the one before: it may never answer them.
-// mu is held.
+// setActive records the active controller and wakes the goroutines that wait for one. It closes the connections to the
+// previous controller, which may never answer the requests in flight. The caller must hold mu.
 func (q *quorum) setActive(address string) {
 	q.active = address
 	close(q.changed)
@@ -130,7 +132,7 @@ func (q *quorum) setActive(address string) {
 	for c := range q.busy {
 		c.Close()
 	}
-	clear(q.busy) // release closes them
+	clear(q.busy) // so that release closes these connections and does not reuse them
 }
 
 // maxIdle bounds the connections that are kept for later commands.
@@ -175,7 +177,8 @@ func (q *quorum) connect(ctx context.Context) (Conn, error) {
 	}
 }
 
-// dialUntil connects to a controller. It gives up when changed is closed, because then another one is the active one.
+// dialUntil connects to a controller. It gives up when the channel is closed, which means that the active controller has
+// changed.
 func (q *quorum) dialUntil(ctx context.Context, changed <-chan struct{}, address string) (Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -191,7 +194,7 @@ func (q *quorum) dialUntil(ctx context.Context, changed <-chan struct{}, address
 
 var errClosed = errors.New("the connections to the controllers are closed")
 
-// enter registers a new connection. It closes it if its controller is no longer the active one.
+// enter registers a new connection. If the controller is no longer active, enter closes the connection and returns false.
 func (q *quorum) enter(c Conn, address string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -226,9 +229,9 @@ func (q *quorum) close() {
 // retryPause is the pause before a controller is asked again.
 const retryPause = 50 * time.Millisecond
 
-// ask sends a request to the active controller and returns its answer. If the connection breaks, or the controller is not
-// active any more, it asks the next one, until ctx ends. Then mayRepeat is true: the request before may have been carried
-// out although no answer says so, and the answer may say that there was nothing left to do.
+// ask sends a request to the active controller and returns its answer. If the connection breaks or the controller is no
+// longer active, ask retries with the next active controller until ctx ends. After a retry, mayRepeat is true: an earlier
+// attempt may have taken effect without being acknowledged, so the answer may say that there was nothing left to do.
 func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	for {
 		if ctx.Err() != nil {

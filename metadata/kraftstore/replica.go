@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// replica is this node's copy of the metadata log, and the image that its committed records make. It is pure: the caller
-// asks the controller for the records at position and hands over the answers.
+// replica is this node's copy of the metadata log, and the image built from its committed records. It does no I/O: the
+// caller fetches the records at position() from the controller and passes in the responses.
 //
 //	applied < start.offset <= position().offset
 //
@@ -21,12 +21,12 @@ type replica struct {
 	applied  int64 // offset of the last record that the image contains; -1 for none
 	reader   kraftlog.Reader
 	buf      protocol.RecordsBuffer
-	// voters are the controllers by the newest record that names them; nil if they are static.
+	// voters are the controllers according to the newest voters record. The slice is nil if the quorum is static.
 	voters []kraftlog.Voter
 
-	// held are the batches that are not known to be committed, in order. A new controller may replace them.
+	// held contains the batches that are not yet known to be committed, in order. A new controller may replace them.
 	held []heldBatch
-	// start is where held begins.
+	// start is the position of the first batch in held.
 	start position
 }
 
@@ -63,8 +63,9 @@ func (r *replica) position() position {
 	return r.start
 }
 
-// truncate removes the records that the active controller does not have. to is the last epoch that both logs have, and its
-// end in the other log. This copy can end that epoch earlier, and go on with epochs that the other log lacks.
+// truncate removes the records that the active controller does not have. The argument is the last epoch that both logs
+// share, and the end offset of that epoch in the controller's log. In this copy the epoch may end earlier and be followed by
+// epochs that the controller's log lacks, so batches are compared by epoch as well as by offset.
 func (r *replica) truncate(to position) error {
 	for n := len(r.held); n > 0 && (r.held[n-1].end().offset > to.offset || r.held[n-1].end().epoch > to.epoch); n-- {
 		r.held = r.held[:n-1]
@@ -161,7 +162,7 @@ func (r *replica) advance(highWatermark int64, leaderID int32) (delta *metadata.
 	return delta, err
 }
 
-// read applies the records of a batch from an offset on.
+// read applies the records of a batch, starting at the given offset.
 func (r *replica) read(batch *heldBatch, from int64, b *builder) error {
 	return protocol.WalkRecords(batch.bytes, &batch.header, &r.buf, func(record *protocol.Record) error {
 		if record.Offset < from {
@@ -177,7 +178,7 @@ func (r *replica) read(batch *heldBatch, from int64, b *builder) error {
 	})
 }
 
-// readControl takes the voters from a control record that names them. The others have nothing that is needed here.
+// readControl extracts the voters from a voters control record. Other control records are ignored.
 func (r *replica) readControl(record *protocol.Record) error {
 	kind, err := protocol.ParseControlType(record.Key)
 	if err == nil && kind == protocol.ControlKRaftVoters {
@@ -186,14 +187,15 @@ func (r *replica) readControl(record *protocol.Record) error {
 	return err
 }
 
-// snapshot reads a snapshot, which replaces everything that the replica has. Its parts may be cut anywhere.
+// snapshot reads a snapshot, which replaces the whole state of the replica. The snapshot arrives in parts that may end in
+// the middle of a batch.
 type snapshot struct {
-	replica *replica // that the snapshot makes
+	replica *replica // the replica being built
 	builder *builder
-	rest    []byte // the beginning of a batch
+	rest    []byte // an incomplete batch left over from the last part
 }
 
-// beginSnapshot begins to read the snapshot of the log before end. The replica itself does not change.
+// beginSnapshot starts to read the snapshot that ends at the given position. It does not modify r.
 func (r *replica) beginSnapshot(end position) (*snapshot, error) {
 	next, err := newReplica(r.image.ClusterID(), r.features)
 	if err != nil {

@@ -41,7 +41,7 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 		errs[u.User] = errorOf(u.ErrorCode, u.ErrorMessage)
 		if d, isDeletion := deleted[u.User]; mayRepeat && isDeletion && protocol.ErrorCode(u.ErrorCode) == protocol.ErrResourceNotFound &&
 			before.ScramCredential(d.User, d.Mechanism) != nil {
-			errs[u.User] = nil // the attempt before has deleted it
+			errs[u.User] = nil // an earlier attempt deleted it
 		}
 	}
 	results := make([]metadata.UserResult, len(users))
@@ -118,7 +118,7 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 			a.ID = ids[a]
 			out.Deleted = append(out.Deleted, a)
 		}
-		if mayRepeat && out.Err == nil && len(out.Deleted) == 0 { // the attempt before may have deleted them
+		if mayRepeat && out.Err == nil && len(out.Deleted) == 0 { // an earlier attempt may have deleted them
 			for a := range before.ACLs() {
 				if binding := a.Binding(); filters[i].Matches(&binding) && now.ACL(a.ID) == nil {
 					out.Deleted = append(out.Deleted, *a)
@@ -129,8 +129,8 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 	return results, nil
 }
 
-// errTokens is the answer to changes of delegation tokens. The controllers of Apache Kafka choose the id and the times of a
-// token, for the client that asks them, and metadata.Store leaves these to the caller.
+// errTokens is returned for every change to a delegation token. Apache Kafka's controllers choose a token's id and
+// timestamps themselves, on behalf of the requesting client, whereas metadata.Store lets the caller choose them.
 var errTokens = protocol.Errorf(protocol.ErrUnsupportedVersion, "This broker cannot change delegation tokens under the controllers of Apache Kafka: ask a broker of Apache Kafka. Logins by token work.")
 
 // CreateDelegationToken implements metadata.Store. It is not supported.
@@ -141,8 +141,8 @@ func (s *Store) CreateDelegationToken(context.Context, metadata.DelegationToken)
 // SetDelegationTokenExpiry implements metadata.Store. It is not supported.
 func (s *Store) SetDelegationTokenExpiry(context.Context, string, int64) error { return errTokens }
 
-// RemoveDelegationToken implements metadata.Store. The controllers remove tokens that have expired. Others cannot be
-// removed.
+// RemoveDelegationToken implements metadata.Store. The controllers remove expired tokens on their own. A token that has not
+// expired cannot be removed.
 func (s *Store) RemoveDelegationToken(_ context.Context, id string) error {
 	t := s.Image().DelegationToken(id)
 	if now := time.Now().UnixMilli(); t == nil || min(t.ExpiryTimestampMs, t.MaxTimestampMs) < now {

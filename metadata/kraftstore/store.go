@@ -21,7 +21,7 @@ type Options struct {
 	Dial func(ctx context.Context, address string) (Conn, error)
 	// Controllers are the addresses that the configuration names. One that can be reached is enough.
 	Controllers []string
-	// Listener is the name of the controllers' listener. If the log names the controllers, it has their addresses by listener.
+	// Listener is the name of the controller listener. It selects the address when the log lists a controller's endpoints.
 	Listener  string
 	NodeID    int32
 	ClusterID string
@@ -29,14 +29,14 @@ type Options struct {
 	DirectoryID protocol.UUID
 	// StoppedEpoch is the epoch of the registration with which this broker last stopped cleanly, -1 if it did not.
 	StoppedEpoch int64
-	// HasDirectory reports whether a data directory is in use. Others are not registered: the controllers would elect this
-	// broker for replicas in them.
+	// HasDirectory reports whether a data directory is in use. Directories that are not in use are left out of the
+	// registration, or the controllers would elect this broker as leader for replicas in them.
 	HasDirectory func(id protocol.UUID) bool
 	// Features are the levels that this program supports. The cluster must have none outside of them.
 	Features []metadata.FeatureRange
 	// Schema validates settings of brokers: Apache Kafka's controllers store those as they are.
 	Schema metadata.ConfigSchema
-	Logger *slog.Logger // discards
+	Logger *slog.Logger // nil discards the output
 }
 
 // Store implements [metadata.Store] and [metadata.QuorumStore].
@@ -45,15 +45,15 @@ type Store struct {
 	logger    *slog.Logger
 	publisher *metadata.Publisher
 	quorum    *quorum
-	decider   *controller.Controller // for settings of brokers alone
-	turns     chan struct{}          // holds one element for each command of a client that is under way
+	decider   *controller.Controller // only used to check broker settings
+	turns     chan struct{}          // semaphore: one element per client command in flight
 	// commandTimeout bounds every command of a client, also if its caller sets no deadline.
 	commandTimeout time.Duration
 	failed         chan error
 	cancel         context.CancelFunc
 	wg             sync.WaitGroup
 
-	warned atomic.Int64 // when failures of replicas could last not be reported, in milliseconds since 1970
+	warned atomic.Int64 // time of the last error from reportFailures, in Unix milliseconds
 
 	// Written by the goroutine that follows the log.
 	fetchesAt  atomic.Pointer[position]         // where it reads
@@ -66,7 +66,7 @@ type Store struct {
 // maxCommands bounds the commands of clients that are under way at a time. Each needs a connection to the controller.
 const maxCommands = 32
 
-// oldestMetadataVersion is 3.9-IV0. With older ones, the controllers of Apache Kafka 3.9 write other records.
+// oldestMetadataVersion is 3.9-IV0. At older levels, the controllers of Apache Kafka 3.9 write different records.
 const oldestMetadataVersion = 21
 
 // Open follows the metadata log of the cluster, and returns when the image contains all records that were committed when
@@ -125,7 +125,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// advanced notes that the image contains the records up to an offset, and wakes those that wait for it.
+// advanced records that the image contains the records up to an offset, and wakes the callers of waitApplied.
 func (s *Store) advanced(offset int64) {
 	if s.applied.Load() >= offset {
 		return
@@ -151,13 +151,15 @@ func (s *Store) waitApplied(ctx context.Context, offset int64) error {
 }
 
 // catchUp waits until the image contains every record that was committed when catchUp was called. A controller answers a
-// command when its effects, and what the answer rests on, are committed.
+// command only after its effects, and the state it was based on, are committed. So calling catchUp after a command makes
+// both visible in the image.
 func (s *Store) catchUp(ctx context.Context) error {
 	for {
 		_, epoch := s.quorum.leader()
 		at := *s.fetchesAt.Load()
 		request := s.fetchRequest(at, epoch)
-		request.ReplicaState.ID, request.MaxWaitMillis, request.MaxBytes = -1, 0, 1 // as a reader whose place the controllers need not know
+		// Fetch without a replica id: the controllers need not track the position of this request.
+		request.ReplicaState.ID, request.MaxWaitMillis, request.MaxBytes = -1, 0, 1
 		answer, _, err := s.quorum.ask(ctx, request)
 		if err != nil {
 			return commandError(err)
@@ -169,7 +171,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		if protocol.ErrorCode(p.ErrorCode) == protocol.None && p.HighWatermark >= 0 {
 			return s.waitApplied(ctx, p.HighWatermark-1)
 		}
-		select { // the follower finds the new leader or epoch, and a new leader finds out what is committed
+		select { // Wait until the follower has found the new leader or epoch, or a new leader has learned its high watermark.
 		case <-ctx.Done():
 			return protocol.ErrRequestTimedOut
 		case <-time.After(retryPause):
@@ -188,9 +190,9 @@ func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Respon
 	return s.ownCommand(ctx, r)
 }
 
-// begin waits until a command of a client may begin. The context that it returns ends after commandTimeout at the latest: a
-// controller may never answer a request, for example because it is larger than the controller accepts. The caller must call
-// done.
+// begin waits for one of the maxCommands slots for client commands. The returned context ends after commandTimeout at the
+// latest, because a controller may never answer a request, for example one that is larger than it accepts. The caller must
+// call done.
 func (s *Store) begin(ctx context.Context) (_ context.Context, done func(), err error) {
 	if ctx.Err() != nil {
 		return nil, nil, protocol.ErrRequestTimedOut
@@ -215,7 +217,7 @@ func (s *Store) refresh(ctx context.Context) error {
 	return s.catchUp(ctx)
 }
 
-// ownCommand is command for what this broker itself needs. Clients cannot delay it.
+// ownCommand is like command, but for the broker's own requests. It needs no slot, so clients cannot delay it.
 func (s *Store) ownCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	answer, mayRepeat, err = s.quorum.ask(ctx, r)
 	if err != nil {

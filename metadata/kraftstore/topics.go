@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// inOrder returns the names of items in the order of a request: first those that come once, then those that come more than
-// once, each one time.
+// inOrder returns the distinct names of the items in the order that metadata.Store promises for results: first the names
+// that occur once, then the duplicated names.
 func inOrder[T any](items []T, name func(*T) string) []string {
 	count := map[string]int{}
 	for i := range items {
@@ -67,7 +67,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		case out.Err == nil:
 			out.ID, out.Partitions, out.ReplicationFactor, out.Configs = t.TopicID, t.NumPartitions, t.ReplicationFactor, topicConfigs(t.Configs)
 		case mayRepeat && protocol.ErrorCode(t.ErrorCode) == protocol.ErrTopicAlreadyExists && before.Topic(name) == nil && now != nil:
-			// The attempt before has created it.
+			// An earlier attempt created the topic.
 			out = metadata.CreateTopicResult{Name: name, ID: now.ID, Partitions: int32(len(now.Partitions)),
 				ReplicationFactor: int16(len(now.Partitions[0].Replicas)), Configs: s.Image().Config(metadata.TopicResource, name)}
 		}
@@ -117,7 +117,7 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 			if out.ID.IsZero() {
 				known = before.Topic(out.Name)
 			}
-			if known != nil { // the attempt before has deleted it
+			if known != nil { // an earlier attempt deleted it
 				out = metadata.DeleteTopicResult{Name: known.Name, ID: known.ID}
 			}
 		}
@@ -154,7 +154,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 		old, now := before.Topic(t.Topic), s.Image().Topic(t.Topic)
 		if mayRepeat && protocol.ErrorCode(t.ErrorCode) == protocol.ErrInvalidPartitions && old != nil && now != nil &&
 			int32(len(old.Partitions)) < wanted[t.Topic] && int32(len(now.Partitions)) == wanted[t.Topic] {
-			errs[t.Topic] = nil // the attempt before has created them
+			errs[t.Topic] = nil // an earlier attempt created them
 		}
 	}
 	var results []metadata.TopicResult
@@ -168,7 +168,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 	return results, nil
 }
 
-// byTopic groups partitions by topic, in the order in which topics come first.
+// byTopic groups partitions by topic. Topics are in order of first appearance.
 func byTopic(partitions []protocol.TopicPartition) (topics []string, numbers map[string][]int32) {
 	numbers = map[string][]int32{}
 	for _, p := range partitions {
@@ -205,7 +205,7 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 		for _, p := range t.Partitions {
 			out := metadata.PartitionResult{TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, Err: errorOf(p.ErrorCode, p.ErrorMessage)}
 			if mayRepeat && protocol.ErrorCode(p.ErrorCode) == protocol.ErrElectionNotNeeded {
-				out.Err = nil // the attempt before may have elected the leader, and there is the one that was asked for
+				out.Err = nil // the requested leader is in place, perhaps through an earlier attempt
 			}
 			answered = append(answered, out)
 			errs[out.TopicPartition] = out.Err
@@ -256,7 +256,7 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 			tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			errs[tp] = errorOf(p.ErrorCode, p.ErrorMessage)
 			if old := before.Partition(tp); mayRepeat && protocol.ErrorCode(p.ErrorCode) == protocol.ErrNoReassignmentInProgress && old != nil && old.IsReassigning() {
-				errs[tp] = nil // the attempt before has cancelled it
+				errs[tp] = nil // an earlier attempt cancelled it
 			}
 		}
 	}
@@ -331,7 +331,7 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 		case state.ErrorCode != 0:
 			out.Err = protocol.ErrorCode(state.ErrorCode)
 		case known == nil:
-			out.Err = protocol.ErrUnknownTopicID // it was deleted since
+			out.Err = protocol.ErrUnknownTopicID // the topic has since been deleted
 		default:
 			// The answer has no replicas and directories, and the image may have a newer state by now.
 			next := *known

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// audiencePatience is how long an answer waits until all live brokers serve a change. A
-	// broker that took longer is not waited for again before it has caught up.
+	// audiencePatience is the longest time that an answer waits for all live brokers to serve a change. If a broker takes
+	// longer, later answers do not wait for it until it has caught up.
 	audiencePatience = 500 * time.Millisecond
 	// serveTimeout bounds one request that asks whether a node serves a version.
 	serveTimeout = 5 * time.Second
@@ -24,16 +24,16 @@ type committed struct {
 	index, term uint64
 }
 
-// audience tracks, on the leader, which version of the image each other node serves. It tells them of each committed
+// audience tracks, on the leader, which image version each of the other nodes serves. It notifies them of each committed
 // entry at once, so that the answer to a command can wait until every live broker serves the change. A client that then
-// asks another broker sees the effect.
+// queries another broker sees the effect.
 type audience struct {
 	store *Store
 
 	mu      sync.Mutex
-	newest  committed // the last one passed to tell
+	newest  committed // the last entry passed to audience.tell
 	members map[raft.ServerID]*member
-	changed chan struct{} // closed and replaced when a member has come further
+	changed chan struct{} // closed and replaced when a member makes progress
 }
 
 type member struct {
@@ -47,7 +47,7 @@ func newAudience(s *Store) *audience {
 	return &audience{store: s, members: map[raft.ServerID]*member{}, changed: make(chan struct{})}
 }
 
-// others returns the servers beside this one.
+// others returns all servers except this one.
 func (s *Store) others() []raft.Server {
 	var others []raft.Server
 	for _, server := range s.servers() {
@@ -83,7 +83,7 @@ func (a *audience) tell(c committed) {
 	}
 }
 
-// greet informs a node that has just started of the newest committed entry.
+// greet notifies a node that has just started of the newest committed entry.
 func (a *audience) greet(id raft.ServerID) {
 	a.mu.Lock()
 	delete(a.members, id)
@@ -168,8 +168,8 @@ func (a *audience) wait(version uint64) {
 
 // tellOne tells a node that an entry is committed, and waits until the node serves it.
 func (s *Store) tellOne(server raft.Server, c committed) (version uint64, err error) {
-	// Raft's leader sends the same message. The entry is committed and of the term in which this node led, so the message
-	// stays true even if the leader changes. A follower that does not have the entry refuses it.
+	// This is the message that Raft's leader would send anyway. The entry is committed and belongs to a term in which this
+	// node led, so the message stays valid even if the leader changes. A follower that lacks the entry rejects it.
 	self := s.network.EncodePeer(s.serverID(), s.network.LocalAddr())
 	notice := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.serverID()), Addr: self},
@@ -190,7 +190,7 @@ func (s *Store) tellOne(server raft.Server, c committed) (version uint64, err er
 	return uint64(reply.Version), reply.Err
 }
 
-// serveVersion answers when this node serves an image of the version asked, or a later one.
+// serveVersion replies once this node serves the requested image version or a later one.
 func serveVersion(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 	var version int64
 	if err := decodeValue(body, &version); err != nil {

@@ -19,7 +19,7 @@ type (
 // command is a kind of change to the metadata. The leader decides on it. Any other node sends the input to the leader and
 // gets the result back, see forward.go.
 type command[In, Out any] struct {
-	// number names the command between nodes. It must never change.
+	// number identifies the command in calls between nodes. It must never change.
 	number procedureNumber
 	// everywhere is true if clients rely on the effect: the answer waits, for a bounded time, until every live broker
 	// serves it.

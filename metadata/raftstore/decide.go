@@ -60,17 +60,17 @@ func (s *Store) run(ctx context.Context, everywhere bool, decide func(*controlle
 	case <-r.done:
 		return r.err
 	default:
-		return metadata.ErrClosed // the request was queued after drain
+		return metadata.ErrClosed // the request was queued after Store.drain had run
 	}
 }
 
 const (
 	maxBatchCommands = 256
-	maxBatchRecords  = 20_000 // a batch takes no further command past this
+	maxBatchRecords  = 20_000 // a batch with this many records accepts no more commands
 	maxBatchBytes    = 8 << 20
 	maxCommandBytes  = 32 << 20
-	// maxEntryBytes is the largest entry that raft-wal can read back, less room for what it adds. raft-wal would write a
-	// larger one, and the next start would fail.
+	// maxEntryBytes is the largest entry that raft-wal can read back, minus room for raft-wal's own overhead. raft-wal would
+	// write a larger entry without complaint, and the next start would fail.
 	maxEntryBytes = segment.MaxEntrySize - 1<<20
 )
 
@@ -105,7 +105,7 @@ func (s *Store) decide() {
 			if balance {
 				nextBalance = s.now().Add(s.opts.RebalanceInterval)
 			}
-			s.excuse(time.Since(ticker.since)) // the timer is late if this process was stopped or got no processor
+			s.excuse(time.Since(ticker.since)) // the timer fires late if this process was paused or starved of CPU
 			if s.tick(balance) {
 				nextBalance = s.now()
 			}
@@ -154,7 +154,7 @@ func (s *Store) drain() {
 // activate makes this node the controller, once it has applied all earlier entries. Its first entry raises the controller
 // epoch, which voids all entries that were decided in an earlier one.
 func (s *Store) activate() {
-	lastContact := s.raft.LastContact() // with the leader before
+	lastContact := s.raft.LastContact() // last contact with the previous leader
 	if err := s.raft.Barrier(0).Error(); err != nil {
 		return // no longer leader, or closing
 	}
@@ -225,19 +225,20 @@ func (s *Store) newUUID() protocol.UUID {
 	return protocol.NewUUID()
 }
 
-// batch is a number of commands, each decided on the result of those before it, whose records are proposed as one entry.
+// batch is a group of commands whose records are proposed as one entry. Each command is decided on the state that the
+// earlier commands in the batch produce.
 type batch struct {
 	base *metadata.Image
 	// head is base with all records decided so far, except those still in draft.
 	head    *metadata.Image
-	draft   *metadata.Draft // one command's records on top of head; nil without
-	count   int             // of records
-	encoded []byte          // the records, one behind the other
+	draft   *metadata.Draft // the last command's records applied to head, or nil
+	count   int             // number of records
+	encoded []byte          // the encoded records, concatenated
 	decided []*request
 }
 
-// decideBatch decides on first and on the other commands that wait, proposes their records as one entry, and answers
-// them.
+// decideBatch decides the given command and other queued commands, proposes their records as one entry, and answers the
+// commands.
 func (s *Store) decideBatch(first *request) {
 	if !s.leading {
 		first.finish(protocol.ErrNotController)
@@ -288,7 +289,7 @@ func (s *Store) decideBatch(first *request) {
 	}
 }
 
-// decideOne adds one command to the batch, or answers it at once if its caller has gone.
+// decideOne adds one command to the batch, or fails it at once if its context has ended.
 func (s *Store) decideOne(b *batch, r *request) {
 	if r.ctx.Err() != nil {
 		r.finish(protocol.ErrRequestTimedOut)
@@ -379,20 +380,21 @@ func (s *Store) proposalError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		s.leading = false
-		return protocol.ErrNotController // nothing happened
+		return protocol.ErrNotController // the command was not applied
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		s.leading = false
-		return protocol.ErrRequestTimedOut // it may have happened, or yet happen
+		return protocol.ErrRequestTimedOut // the command may have been applied, or may still be
 	}
 	s.opts.Logger.Error("The metadata log cannot be written", "err", err)
 	return protocol.ErrUnknownServerError
 }
 
-// controllerPause is the longest time without hearing heartbeats after which the controller still fences silent brokers.
-// After a longer one, excuse gives all brokers a fresh session.
+// controllerPause is the longest time that the controller may be stalled and still fence brokers for missing heartbeats.
+// After a longer stall, Store.excuse gives all brokers a fresh session.
 const controllerPause = 4 * time.Second
 
-// excuse gives all brokers a fresh session after a pause in which their heartbeats were not heard, if it was long.
+// excuse gives all brokers a fresh session if the controller was stalled for longer than controllerPause. The controller
+// could not receive heartbeats in that time, so it would otherwise fence healthy brokers.
 func (s *Store) excuse(pause time.Duration) {
 	if pause > controllerPause {
 		s.opts.Logger.Warn("The controller was away, so all brokers get a fresh session", "pause", pause.Round(time.Millisecond).String())
@@ -401,13 +403,13 @@ func (s *Store) excuse(pause time.Duration) {
 }
 
 // tick does the controller's periodic work: it fences brokers whose sessions have expired and, if balance is true, elects
-// leaders. It reports more if there are further leaders to elect.
+// leaders. It returns true if there are further leaders to elect.
 func (s *Store) tick(balance bool) (more bool) {
 	if !s.leading || s.machine.err() != nil {
 		return false
 	}
 	for s.proposeOwn(s.controller.FenceStale(s.Image())) {
-		// One at a time, until no session is over.
+		// Fence one broker at a time, until no expired session is left.
 	}
 	if !balance {
 		return false

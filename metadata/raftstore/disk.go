@@ -10,10 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// disk is the file system under raft-wal. It keeps an append from waiting for other files: the append goes to blocks that
-// have been written before, and fdatasync makes it durable. A new block, or fsync, would make ext4 commit its journal,
-// and first write the data that was appended to other files. With gigabytes of records in memory, each step of a start
-// took a fifth of a second.
+// disk is the file system under raft-wal. It keeps an append from having to wait for other files: the append overwrites
+// blocks that were written earlier, and fdatasync makes it durable. Allocating a new block, or calling fsync, would make
+// ext4 commit its journal, which first flushes the data appended to other files. With gigabytes of unflushed records, that
+// delayed each step of startup by a fifth of a second.
 type disk struct{ *walfs.FS }
 
 func newDisk() disk { return disk{walfs.New()} }
@@ -44,13 +44,13 @@ func (d disk) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &diskFile{File: f.(*os.File)}, nil
 }
 
-// zeroedBytes is how far ahead of the log its file is filled with zeros. raft-wal takes zeros for the end of the log.
+// zeroedBytes is how far past the end of the log a file is filled with zeros. raft-wal treats zeros as the end of the log.
 const zeroedBytes = 128 << 10
 
 // diskFile is a segment that is written to. One goroutine at a time uses it.
 type diskFile struct {
 	*os.File
-	newIn string // its directory, until the first Sync, which makes the name durable too
+	newIn string // directory of a new file; the first Sync also syncs it, to make the name durable
 }
 
 // WriteAt implements io.WriterAt. A write that crosses a multiple of zeroedBytes also fills the file with zeros up to the

@@ -14,9 +14,9 @@ const entryVersion = 1
 
 // entry is the content of one Raft log entry: records that happen together or not at all.
 type entry struct {
-	// controllerEpoch is the epoch the records were decided in. In another they are void.
+	// controllerEpoch is the epoch in which the records were decided. In any other epoch they are ignored.
 	controllerEpoch int32
-	// request names the proposal, so that one proposed twice is applied once.
+	// request identifies the proposal, so that an entry that is proposed twice is applied only once.
 	request requestID
 	records []metadata.Record
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// leaderRetryInterval is how soon a command looks again for a node that decides.
+	// leaderRetryInterval is how long a command waits before it looks for the leader again.
 	leaderRetryInterval = 20 * time.Millisecond
 	// commandTimeout bounds every command, also if its caller sets no deadline.
 	commandTimeout = 30 * time.Second
@@ -32,7 +32,7 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 		if !errors.Is(err, protocol.ErrNotController) {
 			return out, err
 		}
-		select { // nothing has happened; there will be another leader
+		select { // the command was not applied, so retry when there is a new leader
 		case <-ctx.Done():
 			return nothing, protocol.ErrRequestTimedOut
 		case <-s.closing:
@@ -49,7 +49,7 @@ func (s *Store) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// attempt asks the present leader. ErrNotController means that nothing has happened.
+// attempt sends the command to the current leader. ErrNotController means that the command was not applied.
 func (c *command[In, Out]) attempt(ctx context.Context, s *Store, in In) (out Out, err error) {
 	address, id := s.raft.LeaderWithID()
 	if id == s.serverID() {
@@ -71,7 +71,7 @@ func (c *command[In, Out]) attempt(ctx context.Context, s *Store, in In) (out Ou
 		return out, protocol.ErrNotController
 	}
 	if err != nil {
-		return out, protocol.ErrRequestTimedOut // it may have happened
+		return out, protocol.ErrRequestTimedOut // the command may have been applied
 	}
 	if err := s.machine.waitFor(ctx, reply.Version); err != nil {
 		return out, err
@@ -86,8 +86,8 @@ func (c *command[In, Out]) attempt(ctx context.Context, s *Store, in In) (out Ou
 	return out, nil
 }
 
-// decideHere carries the command out on this node, if it is the leader. The result has a variable of its own, because the
-// caller may have returned when it comes.
+// decideHere carries out the command on this node, if it is the leader. The deciding goroutine writes the result to a
+// separate variable, because the caller may already have timed out and returned by then.
 func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out, error) {
 	result := new(Out)
 	err := s.run(ctx, c.everywhere, func(d *decider, m *image, version int64) (records, error) {
@@ -102,7 +102,7 @@ func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out
 	return *result, nil
 }
 
-// procedure carries the command out for another node.
+// procedure returns the number and the handler with which this node carries out the command for other nodes.
 func (c *command[In, Out]) procedure() (procedureNumber, procedure) {
 	return c.number, func(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 		var in In
@@ -111,7 +111,7 @@ func (c *command[In, Out]) procedure() (procedureNumber, procedure) {
 		}
 		out, err := c.decideHere(ctx, s, in)
 		if errors.Is(err, metadata.ErrClosed) {
-			err = protocol.ErrNotController // this node stops and has done nothing: another one decides
+			err = protocol.ErrNotController // this node is stopping and did nothing, so the caller can try the next leader
 		}
 		if err != nil {
 			return nil, err
@@ -120,7 +120,7 @@ func (c *command[In, Out]) procedure() (procedureNumber, procedure) {
 	}
 }
 
-// procedureNumber names a procedure between nodes. Commands have those below 100.
+// procedureNumber identifies a procedure in calls between nodes. Numbers below 100 are commands.
 type procedureNumber uint32
 
 const (
@@ -131,7 +131,7 @@ const (
 	removeProcedure procedureNumber = 103
 )
 
-// procedure is what a node does for another, whose name is from. Input and result are encoded
+// procedure handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
 // values.
 type procedure func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
 
@@ -162,7 +162,7 @@ func (s *Store) serveCall(ctx context.Context, from string, c callFrame) replyFr
 	case <-ctx.Done():
 		return replyFrame{Err: protocol.ErrNotController}
 	}
-	if s.running.Load() == nil { // it could not be opened
+	if s.running.Load() == nil { // Raft could not be started
 		return replyFrame{Err: protocol.ErrNotController}
 	}
 	body, err := p(ctx, s, from, c.Body)

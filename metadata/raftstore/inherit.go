@@ -13,8 +13,8 @@ import (
 // Inherited describes the metadata log that another program has left on a node: Apache Kafka in KRaft mode.
 //
 // The log does not say how much of it was committed. But among the copies of any majority of its voters, the one with the
-// highest epoch, and then the highest end, has every committed entry: its node would win an election, and the rest of its
-// entries would be committed then.
+// highest epoch, and then the highest end offset, has every committed entry. The node with that copy would win an election,
+// and its remaining entries would then be committed too.
 type Inherited struct {
 	Epoch  int32 // of the last entry
 	End    int64 // offset after the last entry
@@ -27,9 +27,9 @@ type candidate struct {
 	inherited *Inherited // nil if it has none
 }
 
-// chooseFounder returns the node that creates the cluster: the one with the newest inherited metadata, and of several the
-// one with the lowest id. It returns an error if most of the old voters are not here with their copies, because committed
-// changes could be missing.
+// chooseFounder returns the node that creates the cluster: the one with the newest inherited metadata, with ties going to
+// the lowest id. It returns an error unless a majority of the old voters are present with their copies, because otherwise
+// committed changes could be missing.
 func chooseFounder(known []candidate) (int32, error) {
 	best := slices.MinFunc(known, func(a, b candidate) int {
 		return cmp.Or(-compareInherited(a.inherited, b.inherited), cmp.Compare(a.node, b.node))
@@ -63,8 +63,8 @@ func compareInherited(a, b *Inherited) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.End, b.End))
 }
 
-// foundingLog returns the log for raft.BootstrapCluster. Inherited metadata is in the log from the first write on.
-// Otherwise another voter could be elected without it, and begin the cluster with its own copy.
+// foundingLog returns the log for raft.BootstrapCluster. Inherited metadata is included in the very first write to the log.
+// Otherwise another voter could be elected without that metadata, and start the cluster from its own copy.
 func (s *Store) foundingLog() (raft.LogStore, error) {
 	if s.inherited == nil {
 		return s.log, nil

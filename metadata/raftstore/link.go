@@ -19,10 +19,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Network makes connections between the nodes of a cluster. The other end has proved, as far as the listener demands it,
-// that it may act for the cluster. A connection may have a method Expiring() bool, which reports whether it will be
-// closed soon. One that was accepted may have a method Allowed() error, which returns why its other end may no longer act
-// for the cluster; see [Store.Recheck].
+// Network makes connections between the nodes of a cluster. The other end has proved that it may act for the cluster, to the
+// extent that the listener requires. A connection may have a method Expiring() bool, which reports whether it will be closed
+// soon. An accepted connection may have a method Allowed() error, which returns an error once the other end may no longer
+// act for the cluster; see [Store.Recheck].
 type Network interface {
 	// Dial connects to the node that listens at address, a host and a port.
 	Dial(ctx context.Context, address string) (net.Conn, error)
@@ -31,13 +31,14 @@ type Network interface {
 	Accept() (net.Conn, error)
 }
 
-// Every connection begins with a hello and its answer. After that Raft uses it, or it carries calls, or it is parked.
+// Every connection begins with a hello message and its answer. After that Raft uses it, or it carries calls, or it is parked
+// (see parked.go).
 const (
 	linkVersion = 1
 
 	raftLink = 1 // hashicorp/raft's NetworkTransport
 	callLink = 2 // see callFrame
-	parkLink = 3 // waits until the other node wants one, see parking
+	parkLink = 3 // idle until the accepting node needs a connection; see parking
 )
 
 const (
@@ -64,12 +65,12 @@ type welcome struct {
 	ClusterID string
 	// InCluster is true if the node is part of a cluster, or was.
 	InCluster bool
-	// Inherited is what the node can begin a cluster with, nil if it has nothing.
+	// Inherited describes metadata from which the node could start a cluster. It is nil if there is none.
 	Inherited *Inherited
 }
 
-// nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk
-// was replaced has another name, so it cannot be taken for its former self.
+// nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk was
+// replaced gets a new name, so it cannot be mistaken for the node it was before.
 func nodeAddress(id raft.ServerID, hostPort string) raft.ServerAddress {
 	return raft.ServerAddress(string(id) + "@" + hostPort)
 }
@@ -89,7 +90,7 @@ type links struct {
 	greeting func() welcome
 	check    func(hello) error
 	learn    func(welcome) bool // reports whether a refused hello is worth another try
-	called   func(from string)  // is told of each connection that another node opens for Raft
+	called   func(from string)  // called for each Raft connection that another node opens
 	serve    func(ctx context.Context, from string, c callFrame) replyFrame
 	raftIn   chan net.Conn // for Raft's transport
 	patience time.Duration // how long to wait for a node that does not accept a connection
@@ -98,7 +99,7 @@ type links struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	calls  sync.WaitGroup // that are being served
+	calls  sync.WaitGroup // incoming calls in progress
 
 	// configured returns the address that the configuration has for a node, empty if it has none.
 	configured func(name string) string
@@ -106,7 +107,7 @@ type links struct {
 	rights rights
 
 	mu    sync.Mutex
-	open  map[net.Conn]struct{} // served by us; closed with the links
+	open  map[net.Conn]struct{} // connections that this node serves; links.close closes them
 	idle  map[string][]*callConn
 	found map[string]string // by name: the address at which a node last answered
 	ended bool
@@ -150,7 +151,7 @@ func (l *links) forget(conn net.Conn) {
 	l.mu.Unlock()
 }
 
-// close ends all connections except Raft's own. The owner of the network closes that afterwards.
+// close ends all connections except Raft's own. The owner of the Network closes the Network afterwards.
 func (l *links) close() {
 	l.cancel()
 	l.mu.Lock()
@@ -223,7 +224,7 @@ func (l *links) answer(conn net.Conn) {
 	}
 }
 
-// serveOne carries out a call and answers it. It returns false when there can be no further one.
+// serveOne carries out a call and answers it. It returns false if the connection cannot be used for further calls.
 func (l *links) serveOne(conn net.Conn, from string, c callFrame) bool {
 	l.mu.Lock()
 	if l.ended {
@@ -241,9 +242,9 @@ func (l *links) serveOne(conn net.Conn, from string, c callFrame) bool {
 
 // dial opens a connection and says hello. If the other node refuses, its refusal is the error.
 //
-// The address in the metadata may be out of date. If most controllers have new addresses, no leader can be elected that
-// would change them there. So dial also tries the address where the node last answered and the one in the configuration.
-// A wrong address does no harm, because a node refuses a hello that names another node.
+// The address in the metadata may be out of date. If most controllers have new addresses, they cannot elect the leader that
+// would update the metadata. So dial also tries the address where the node last answered and the one in the configuration. A
+// wrong address does no harm, because a node refuses a hello that is meant for another node.
 func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (conn net.Conn, w welcome, err error) {
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
@@ -254,7 +255,7 @@ func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (co
 		if err == nil {
 			l.note(name, w.Name, address)
 		}
-		if err == nil || w.Name != "" && w.Name == name { // it is the node, and its refusal counts
+		if err == nil || w.Name != "" && w.Name == name { // the right node answered, so a refusal is final
 			break
 		}
 	}
@@ -344,7 +345,7 @@ type callFrame struct {
 	Body      []byte
 }
 
-// replyFrame answers a call. Version is that of the image that the answer rests on.
+// replyFrame answers a call. Version is the version of the image on which the answer is based.
 type replyFrame struct {
 	Err     error
 	Version int64
@@ -402,7 +403,7 @@ func (l *links) take(ctx context.Context, to raft.ServerAddress) (*callConn, err
 		}
 		c.Close()
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.patience) // the caller may have others to ask
+	ctx, cancel := context.WithTimeout(ctx, l.patience) // the caller may have other nodes to try
 	defer cancel()
 	conn, _, err := l.dial(ctx, callLink, to)
 	if err != nil {
@@ -430,7 +431,7 @@ func (l *links) keep(to raft.ServerAddress, c *callConn) {
 	c.Close()
 }
 
-// writeMessage writes a value behind its size, a uint32.
+// writeMessage writes a value, prefixed with its size as a uint32.
 func writeMessage(w io.Writer, value any) error {
 	b := appendValue(make([]byte, 4, 256), reflect.ValueOf(value).Elem())
 	if len(b)-4 > maxFrameBytes {
@@ -441,7 +442,7 @@ func writeMessage(w io.Writer, value any) error {
 	return err
 }
 
-// readMessage reads what writeMessage wrote. The buffer grows with the bytes that really come.
+// readMessage reads what writeMessage wrote. It grows the buffer as data arrives and does not trust the declared size.
 func readMessage(r io.Reader, maxBytes int, value any) error {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -11,18 +11,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftLogger passes Raft's log messages to slog at a lower level. Information becomes debug output, because it is about
-// Raft's internals. So do the warnings of a single node, which are about elections without an opponent.
+// raftLogger passes Raft's log messages to slog at a lower level. Info messages become debug messages, because they are
+// about Raft's internals. So do the warnings of a single node, which are about uncontested elections.
 type raftLogger struct {
-	hclog.Logger // discards; it has the methods that Raft does not call
+	hclog.Logger // a null logger that supplies the methods that Raft does not call
 	logger       *slog.Logger
 	quiet        *atomic.Bool // warnings become debug output too
 
-	lastUnreachable *atomic.Int64 // when it was last said that a node is away, in seconds
+	lastUnreachable *atomic.Int64 // when an unreachable node was last logged, in Unix seconds
 }
 
-// ordinary are warnings about what happens in every cluster: a node hears of an entry before it has it, or joins and has
-// none yet. reportWaiting reports elections that fail again and again, with the reason.
+// ordinary lists Raft warnings about things that happen in every cluster: a node learns of an entry before it has received
+// it, or joins with an empty log. Elections that keep failing are logged by reportWaiting, with the reason.
 var ordinary = map[string]bool{
 	"Election timeout reached, restarting election": true,
 	"failed to get previous log":                    true,
@@ -62,13 +62,13 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if level <= hclog.Trace {
 		return
 	}
-	if ordinary[msg] || slices.Contains(args, any(raft.ErrLogNotFound)) { // then a snapshot is sent
+	if ordinary[msg] || slices.Contains(args, any(raft.ErrLogNotFound)) { // Raft then sends a snapshot
 		level = hclog.Debug
 	} else if unreachable[msg] {
 		level = hclog.Warn
 		now := time.Now().Unix()
 		if last := l.lastUnreachable.Load(); now-last < 30 || !l.lastUnreachable.CompareAndSwap(last, now) {
-			level = hclog.Debug // it is said often enough
+			level = hclog.Debug // warn at most once in 30 seconds
 		}
 	}
 	if to := l.level(level); l.logger.Enabled(context.Background(), to) {

@@ -29,12 +29,12 @@ type Voter struct {
 	Address string
 }
 
-// findCluster decides how an empty store begins. It returns the voters of a new cluster if this node has to create it,
-// and nil if another node does or if there is a cluster already.
+// findCluster decides how an empty store starts. It returns the voters of a new cluster if this node has to create it. It
+// returns nil if another node will create the cluster, or if one already exists.
 //
-// The node with the lowest id creates the cluster, once every voter has answered that it knows of none. A majority is not
-// enough: the missing voter may be the one that has the data. If voters have metadata of another program, the one with
-// the newest creates the cluster.
+// The node with the lowest id creates the cluster, once every voter has answered that it knows of no existing cluster. A
+// majority is not enough: the missing voter may be the one that has the data. If voters have inherited metadata (see
+// Inherited), the voter with the newest copy creates the cluster.
 func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 	for _, v := range s.opts.Voters {
 		if s.inherited == nil && v.NodeID >= 0 && v.NodeID < s.opts.NodeID {
@@ -81,7 +81,7 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 		case w.InCluster:
 			return nil, nil, nil
 		case w.Name == string(s.serverID()):
-			named = true // under another address
+			named = true // this node is listed under another address
 			continue
 		}
 		node, _ := nodeOf(raft.ServerID(w.Name))
@@ -147,14 +147,14 @@ func (s *Store) greeting() welcome {
 // before the recovery must not take part: entries that are not in the recovered copy would come back.
 const recoveryMark = "/"
 
-// clusterOf takes the recovery off the id of a cluster.
+// clusterOf strips the recovery suffix from a cluster id.
 func clusterOf(id string) string {
 	id, _, _ = strings.Cut(id, recoveryMark)
 	return id
 }
 
-// learn lets a node without metadata take over the id of a recovery from another node's answer. It reports whether the
-// node will send another hello than before.
+// learn lets a node without metadata adopt the recovery id from another node's answer. It reports whether this changes the
+// hello that the node sends, in which case a retry may succeed.
 func (s *Store) learn(other welcome) bool {
 	us := s.greeting()
 	if us.InCluster || us.ClusterID == other.ClusterID || clusterOf(us.ClusterID) != clusterOf(other.ClusterID) {
@@ -164,18 +164,18 @@ func (s *Store) learn(other welcome) bool {
 	return true
 }
 
-// joinRequest asks the node that leads to take the sender in, or to note its new address.
+// joinRequest asks the leader to add the sender to the cluster, or to record its new address.
 type joinRequest struct {
 	Name    string
 	Address string // host and port
 	Votes   bool
 }
 
-// joinReply has the address of the node that leads if another was asked.
+// joinReply contains the leader's address if the request went to a node that is not the leader.
 type joinReply struct{ Leader string }
 
-// join asks the leader to make this node part of the cluster, until the configuration has the node with its address and
-// its vote. It asks at least once, which also tells the leader that the node is there.
+// join asks the leader to add this node to the cluster, and repeats the request until Raft's configuration lists the node
+// with its address and its vote. It asks at least once, which also tells the leader that the node is up.
 func (s *Store) join() {
 	var logged time.Time
 	for answered := false; ; {
@@ -183,7 +183,7 @@ func (s *Store) join() {
 			s.inCluster.Store(true)
 			return
 		}
-		if s.isAlone() && !s.IsLeader() { // it will lead in a moment, and no other node has a say
+		if s.isAlone() && !s.IsLeader() { // the only member will become leader shortly
 			select {
 			case <-s.closing:
 				return
@@ -193,10 +193,11 @@ func (s *Store) join() {
 		}
 		err := s.askToJoin()
 		var refused *protocol.Error
-		// The other nodes may still take this node's former self for the leader, at this address. They will elect another
-		// one.
+		// ErrBrokerNotAvailable is not a final refusal. The other nodes may still believe that the node that was previously
+		// at this address is the leader. They will elect a new one.
 		isRefused := errors.As(err, &refused) && refused.Code != protocol.ErrBrokerNotAvailable
-		answered = err == nil || isRefused // before that, the node may have been removed without knowing it
+		// Until the leader has answered, this node may have been removed from the cluster without knowing it.
+		answered = err == nil || isRefused
 		if isRefused {
 			if time.Since(logged) > waitingLogInterval {
 				logged = time.Now()
@@ -290,9 +291,9 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 	return appendValue(nil, reflect.ValueOf(&out).Elem()), nil
 }
 
-// admit makes a node part of the cluster. The node follows first and gets its vote when it has the whole log, so that
-// commits never wait for it. A node that comes back with a new disk replaces its former self, unless that one still
-// answers.
+// admit adds a node to the cluster. The node starts as a non-voter and becomes a voter once it has the whole log, so that
+// commits never wait for it. A node that comes back with a new disk replaces the old member with the same node id, unless
+// that member still answers.
 func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
@@ -335,7 +336,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	wanted := s.Image().Version()
 	reply, err := s.links.call(ctx, address, serveProcedure, appendValue(nil, reflect.ValueOf(&wanted).Elem()))
 	if err != nil || reply.Err != nil {
-		return protocol.ErrRequestTimedOut // it asks again
+		return protocol.ErrRequestTimedOut // the joining node will retry
 	}
 	return s.changed(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 }
@@ -345,7 +346,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) error {
 	node, _ := nodeOf(old.ID)
 	_, hostPort := splitAddress(old.Address)
-	_, err := s.greet(ctx, string(old.Address)) // only the old one itself answers
+	_, err := s.greet(ctx, string(old.Address)) // the address includes the name, so only the old node can accept
 	if old.ID == s.serverID() || err == nil {
 		return protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Node id %d is taken by the node at %s.", node, hostPort)
 	}
@@ -353,7 +354,7 @@ func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) err
 	return s.changed(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
 }
 
-// removal asks the node that leads to take a node out of the cluster.
+// removal asks the leader to remove a node from the cluster.
 type removal struct {
 	Node      int32
 	Directory protocol.UUID // zero for any
@@ -381,7 +382,7 @@ func (s *Store) removeNode(ctx context.Context, r removal) error {
 	return reply.Err
 }
 
-// serveRemove carries removeNode out for another node.
+// serveRemove handles a removal request from another node.
 func serveRemove(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 	var r removal
 	if err := decodeValue(body, &r); err != nil {
@@ -422,16 +423,16 @@ func (s *Store) remove(ctx context.Context, r removal) error {
 	return nil
 }
 
-// replicaKey writes a voter as Apache does.
+// replicaKey formats a voter as Apache Kafka does.
 func replicaKey(node int32, directory protocol.UUID) string {
 	return fmt.Sprintf("ReplicaKey(id=%d, directoryId=%s)", node, directory)
 }
 
-// changed waits for a change of the configuration.
+// changed waits for a change of Raft's configuration to complete.
 func (s *Store) changed(future raft.IndexFuture) error {
 	if err := future.Error(); err != nil {
 		s.opts.Logger.Warn("The nodes of the cluster cannot be changed", "err", err)
-		return protocol.ErrRequestTimedOut // it may have happened; the caller asks again
+		return protocol.ErrRequestTimedOut // the change may have been applied; the caller retries
 	}
 	return s.noteConfiguration()
 }

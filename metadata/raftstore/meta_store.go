@@ -19,8 +19,8 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// metaStore keeps what raft-wal and Raft must remember beside the log: its segments, the term,
-// the vote. It is two small files that are written in turn, each whole and with one fsync:
+// metaStore keeps the state that raft-wal and Raft need in addition to the log: the list of segments, the term and the vote.
+// It alternates between two small files, and writes a whole file with one fsync each time:
 //
 //	magic       4 bytes "BRMS"
 //	generation  uint64, one higher with every write
@@ -28,8 +28,8 @@ import (
 //	crc         uint32, CRC-32C of generation, size and payload
 //	payload     JSON
 //
-// A write that a crash cut short leaves the other file, the state before. raft-wal's own
-// choice, a bolt database, takes two fsyncs for each change and is left open by its Close.
+// If a crash interrupts a write, the other file still holds the previous state. raft-wal's default, a bolt database, is not
+// used because it takes two fsyncs for each change and raft-wal's Close leaves it open.
 type metaStore struct {
 	noSync bool // see Options.NoSync
 
@@ -38,7 +38,7 @@ type metaStore struct {
 	end        *os.File // see noteEnd
 	generation uint64
 	content    metaContent
-	voteTerm   []byte // set, and not written yet, see voteTermKey
+	voteTerm   []byte // set by Raft but not written yet; see voteTermKey
 }
 
 type metaContent struct {
@@ -91,7 +91,7 @@ func (s *metaStore) Load(dir string) (types.PersistentState, error) {
 		return s.content.State, err
 	}
 	if !fresh {
-		// Nothing can be read. That is a crash at the very first write, unless there is a log.
+		// Neither file is readable. If there is no log, a crash interrupted the very first write, which is harmless.
 		if segments, err := filepath.Glob(filepath.Join(dir, "*.wal")); err != nil || len(segments) > 0 {
 			return types.PersistentState{}, fmt.Errorf("%w: neither %s nor %s can be read", types.ErrCorrupt, metaNames[0], metaNames[1])
 		}
@@ -115,14 +115,14 @@ func (s *metaStore) mendLocked(dir string) error {
 	return s.writeLocked(metaContent{State: state, Stable: s.content.Stable})
 }
 
-// endName is the file that says how far the log had come when the process was killed. raft-wal takes
-// damaged entries at the end for ones that were never written whole, and cuts them off; this file tells
-// the two apart. It is written after each append and never synced: a power cut may leave an older one.
+// endName is the file that records the last index of the log, in case the process is killed. raft-wal treats damaged entries
+// at the end of the log as incomplete writes and truncates them; this file makes it possible to tell damage from an
+// incomplete write. It is written after each append and never synced, so a power cut may leave an older version.
 //
 //	index  uint64, of the last entry that was appended
 //	crc    uint32, CRC-32C of the index and of Raft's term
 //
-// It counts in the term only in which it was written: entries are replaced in a later one.
+// The file is valid only for the term in which it was written, because a later term may replace entries.
 const endName = "end"
 
 // noteEnd records, for the next start, that the log has an entry with this index.
@@ -130,7 +130,7 @@ func (s *metaStore) noteEnd(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.end != nil {
-		// If it fails the start knows less.
+		// An error is harmless: it only weakens the check at the next start.
 		_, _ = s.end.WriteAt(s.endLocked(index), 0)
 	}
 }
@@ -198,7 +198,7 @@ func metaCRC(head *[metaHeaderSize]byte, payload []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head[4:16], castagnoli), castagnoli, payload)
 }
 
-// writeLocked makes content durable, and then the content of the store.
+// writeLocked writes content durably, and only then makes it the in-memory state of the store.
 func (s *metaStore) writeLocked(content metaContent) error {
 	payload, err := json.Marshal(content)
 	if err != nil {
@@ -217,7 +217,7 @@ func (s *metaStore) writeLocked(content metaContent) error {
 	if f == nil {
 		return os.ErrClosed
 	}
-	// The files keep their lengths, so that the next write finds blocks that have been written before: see disk.
+	// Pad to whole blocks, so that later writes go to blocks that already exist. The type disk explains why that matters.
 	padding := -(metaHeaderSize + len(payload)) & (metaBlockSize - 1)
 	if _, err := f.WriteAt(slices.Concat(head[:], payload, make([]byte, padding)), 0); err != nil {
 		return err
@@ -279,8 +279,8 @@ func (s *metaStore) SetStable(key, value []byte) error {
 	return nil
 }
 
-// Raft sets both keys before it votes, the term first. SetStable writes the term only with the candidate. So a vote takes
-// one write, and a crash cannot leave the new term with the candidate of an earlier one.
+// Raft sets both keys before it votes, the term first. SetStable holds the term back and writes it together with the
+// candidate. So a vote takes one write, and a crash cannot leave the new term paired with the candidate of an earlier term.
 var (
 	voteTermKey      = []byte("LastVoteTerm")
 	voteCandidateKey = []byte("LastVoteCand")

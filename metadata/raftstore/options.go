@@ -13,19 +13,19 @@ import (
 
 // DirName is the name of the store's directory within metadata.log.dir.
 //
-// Apache Kafka must be able to open our data directories. It refuses to start if a directory is not called
-// topic-partition, and would take one that is for a partition. It skips only directories of the topic __cluster_metadata.
-// Its own metadata log is partition 0 of that topic.
+// Apache Kafka must be able to open our data directories. It refuses to start if a directory name does not have the form
+// topic-partition, and it would load a directory with such a name as a partition. It skips only directories of the topic
+// __cluster_metadata. Its own metadata log is partition 0 of that topic, so ours is partition 1.
 const DirName = "__cluster_metadata-1"
 
-// Options of a Store. The zero value of a field means its default, unless it is said to
-// be needed.
+// Options configure a Store. Unless a field is required, its zero value selects the default, which is given after the
+// semicolon.
 type Options struct {
-	// Dir is the directory of the store, made if it is not there. Needed.
+	// Dir is the directory of the store. It is created if it does not exist. Required.
 	Dir    string
 	NodeID int32
-	// DirectoryID is the id that a new store gets; an existing store keeps its own. It is part of the node's name in
-	// Raft, so that a node whose disk was wiped cannot vote as its former self.
+	// DirectoryID is the id that a new store gets; an existing store keeps its own. It is part of the node's name in Raft,
+	// so that a node whose disk was wiped cannot vote under its old identity.
 	DirectoryID protocol.UUID
 	// ClusterID is the id that the cluster must have, and the id of a new cluster. If it is empty, any cluster will do,
 	// and a new one gets a random id.
@@ -38,7 +38,7 @@ type Options struct {
 	// the one with the newest creates the new cluster.
 	Inherited func() (*Inherited, error)
 
-	// Controller are the options of the decisions. LocalBroker is set to NodeID.
+	// Controller configures the controller. Its LocalBroker is set to NodeID.
 	Controller controller.Options
 	// RebalanceInterval is how often the controller elects preferred leaders and looks for partitions without a leader
 	// (leader.imbalance.check.interval.seconds); 300 s.
@@ -51,8 +51,8 @@ type Options struct {
 	// Address is the host and port at which other nodes reach this one through Network. It is empty for a node that does
 	// not vote and accepts no connections; parked.go says how others reach it.
 	Address string
-	// Voters are the nodes that keep the metadata, including this one if it does. They decide who votes until this node
-	// is part of a cluster; from then on the log does.
+	// Voters are the nodes that keep the metadata, including this node if it is one of them. The list applies only until
+	// this node has joined a cluster; after that, the log defines the voters.
 	Voters []Voter
 	// Votes is true if this node wants to vote.
 	Votes bool
@@ -67,16 +67,16 @@ type Options struct {
 	SegmentBytes int
 	// FS is where the log's files are; the disk.
 	FS types.VFS
-	// NoSync is for a broker of tests: the log and the state of Raft are written without waiting for the disk, and a power cut
-	// may damage them. The default of SegmentBytes is then 64 KiB, because a new file takes all its space at once.
+	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
+	// SegmentBytes then defaults to 64 KiB, because a new file is preallocated to its full size.
 	NoSync bool
 
-	// Forming is called every ten seconds while this node waits for other controllers to begin a new cluster with, and has
-	// done so for FormingAfter (30 s). It may be nil.
+	// Forming is called every ten seconds once this node has waited longer than FormingAfter (default 30 s) for the other
+	// controllers of a new cluster. It may be nil.
 	Forming      func()
 	FormingAfter time.Duration
 
-	Logger *slog.Logger // discards
+	Logger *slog.Logger // nil discards the output
 }
 
 func (o *Options) setDefaults() {

@@ -16,9 +16,9 @@ import (
 
 const (
 	parkedPerVoter = 4  // connections that wait at each controller
-	maxParked      = 16 // that a controller keeps of one node
+	maxParked      = 16 // most connections that a controller keeps per node
 	parkInterval   = 200 * time.Millisecond
-	parkPatience   = 500 * time.Millisecond // until a node has opened another one
+	parkPatience   = 500 * time.Millisecond // how long to wait for a node to park another connection
 	parkPoll       = 2 * time.Millisecond
 )
 

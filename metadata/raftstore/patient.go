@@ -9,9 +9,9 @@ import (
 // unreachableInterval is how often a node that cannot be reached is tried again.
 const unreachableInterval = 100 * time.Millisecond
 
-// patientTransport keeps Raft from backing off when a node cannot be reached. After some seconds away, the node would get
-// no entries for ten more when it is back. So AppendEntries tries again here until it reaches the node, as long as this
-// node leads and the configuration has the other one at this address.
+// patientTransport keeps Raft from backing off when a node cannot be reached. With Raft's backoff, a node that was down for
+// a few seconds would get no entries for another ten seconds after it returned. So AppendEntries retries here until it
+// reaches the node, as long as this node is the leader and the configuration still lists the follower at this address.
 type patientTransport struct {
 	*raft.NetworkTransport
 	leads  func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool

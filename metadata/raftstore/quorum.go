@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Quorum implements metadata.QuorumStore. The leader knows how far the others are, so it is asked. If it does not answer,
-// this node returns what it knows itself.
+// Quorum implements metadata.QuorumStore. It asks the leader, which knows the progress of the other nodes. If the leader
+// does not answer, Quorum returns this node's own view.
 func (s *Store) Quorum() metadata.Quorum {
 	q := s.LocalQuorum()
 	address := s.leaderAddress()
@@ -93,12 +93,12 @@ type contacts struct {
 type contact struct {
 	term      uint64 // in which this node led
 	lastIndex uint64 // of the follower's log
-	ownIndex  uint64 // of this node's
+	ownIndex  uint64 // last index of this node's log
 	at        time.Time
 	caughtUp  time.Time // when it last had the whole log
 }
 
-// heard notes the answer of a follower. Raft asks several times in each heartbeat timeout.
+// heard records the answer of a follower. Raft contacts each follower several times per heartbeat timeout.
 func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
 	node := c.store.running.Load()
 	if node == nil {
@@ -112,7 +112,7 @@ func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
 	case lastIndex >= now.ownIndex:
 		now.caughtUp = now.at
 	case before.term == term && lastIndex >= before.ownIndex:
-		now.caughtUp = before.at // it has everything that this log had at the answer before
+		now.caughtUp = before.at // the follower has all that this log had at its previous answer
 	case before.term == term:
 		now.caughtUp = before.caughtUp
 	}

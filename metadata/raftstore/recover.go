@@ -58,7 +58,7 @@ func OpenStopped(dir string) (*Stopped, error) {
 // Close closes the store.
 func (s *Stopped) Close() error { return errors.Join(s.log.Close(), s.meta.Close()) }
 
-// read restores the newest snapshot, applies the log behind it, and finds out which node the store belongs to.
+// read restores the newest snapshot, applies the log entries after it, and finds out which node the store belongs to.
 func (s *Stopped) read() error {
 	machine := newMachine(slog.New(slog.DiscardHandler))
 	var servers []raft.Server
@@ -117,8 +117,8 @@ func (s *Stopped) read() error {
 	return nil
 }
 
-// Recover makes this node the only voter, with all the metadata that it has. The other nodes join it anew. Those that
-// have metadata of their own need [Stopped.Forget] first.
+// Recover makes this node the only voter, with all the metadata that it has. The other nodes must join the cluster again. A
+// node that still has its own metadata must call [Stopped.Forget] first.
 func (s *Stopped) Recover() error {
 	if s.self.Suffrage != raft.Voter {
 		return fmt.Errorf("node %d has no vote, so it cannot keep the metadata alone", s.NodeID)
@@ -141,8 +141,8 @@ type recoveredMachine struct {
 	node int32 // the one that is left
 }
 
-// recoveryMargin is added to the numbers that may only grow. The lost nodes may have counted further than this copy: logs
-// have batches of their leader epochs, and producers have their ids.
+// recoveryMargin is added to counters that must never go back. The lost nodes may have advanced them further than this copy
+// shows: partition logs may contain the higher leader epochs, and producers may hold the higher ids.
 const recoveryMargin = 1000
 
 // Snapshot implements raft.FSM.
@@ -194,7 +194,7 @@ func (m *recoveredMachine) recovered(p *metadata.Partition) *metadata.Partition 
 
 // Forget removes the metadata, so that this node gets the cluster's when it starts. It closes the store.
 func (s *Stopped) Forget() error {
-	// With a new id this is another node in Raft, because it has forgotten how it voted.
+	// The node forgets how it voted, so it must appear to Raft as a different node. Give it a new id.
 	id := protocol.NewUUID()
 	if err := s.log.Close(); err != nil {
 		return errors.Join(err, s.meta.Close())

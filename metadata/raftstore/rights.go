@@ -11,23 +11,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node proves that it may act for the cluster when it connects to another one. But the leader connects to the other controllers by
-// itself to send them the metadata, and does not learn who answers there. So each node remembers the login with which every other one
-// has last connected to it, and sends nothing to a node whose login has lost its right since. In order that a new leader knows all
-// logins, a node that another one has called for Raft connects back once.
+// A node proves that it may act for the cluster when it connects to another node. But the leader dials the other controllers
+// to send them the metadata, and the side that dials does not learn the identity of the side that accepts. So each node
+// remembers the login with which every other node last connected to it, and sends nothing to a node whose login is no longer
+// authorized. A node that accepts a Raft connection connects back once, so that a new leader learns all logins.
 
 // rights are the logins of the other nodes, and the connections that this node has opened to them.
 type rights struct {
 	mu     sync.Mutex
 	logins map[string]allowed // by the node's name; a node that has not connected yet has none
 	opened map[*watched]struct{}
-	shown  map[string]time.Time // by the node's name: when this node last showed its own login there
+	shown  map[string]time.Time // by node name: when this node last connected there to show its own login
 }
 
 // allowed is a connection that another node has opened.
 type allowed interface{ Allowed() error }
 
-// watched is a connection to another node that is closed when that node loses its right.
+// watched is a connection to another node that is closed when that node is no longer authorized.
 type watched struct {
 	net.Conn
 	name   string
@@ -64,7 +64,7 @@ func (r *rights) of(name string) error {
 	return nil
 }
 
-// watch returns a connection that this node has opened so that recheck can close it.
+// watch wraps and registers a connection that this node has opened, so that recheck can close it.
 func (r *rights) watch(name string, conn net.Conn) net.Conn {
 	w := &watched{Conn: conn, name: name, rights: r}
 	r.mu.Lock()
@@ -112,8 +112,8 @@ func (r *rights) recheck() (refused map[string]error) {
 	return refused
 }
 
-// Recheck ends the connections to nodes that may no longer act for the cluster, as by a change of ACLs. They get no metadata any more.
-// It does not wait for them.
+// Recheck closes the connections to nodes that may no longer act for the cluster, for example after a change of ACLs. These
+// nodes receive no more metadata. Recheck does not wait for them.
 func (s *Store) Recheck() {
 	if s.links == nil {
 		return
@@ -123,8 +123,8 @@ func (s *Store) Recheck() {
 	}
 }
 
-// showPause is the least time between two connections that only show this node's login. A node that has just started opens several
-// connections at once.
+// showPause is the minimum time between two connections that showLogin makes to the same node. It is needed because a node
+// that has just started opens several connections at once.
 const showPause = time.Second
 
 // mayShow reports whether it is time to show this node's login to another node.
@@ -142,7 +142,7 @@ func (r *rights) mayShow(name string) bool {
 	return true
 }
 
-// showLogin connects to a node that has connected to this one for Raft, so that it knows this node's login.
+// showLogin connects back to a node that has opened a Raft connection, so that the other node learns this node's login.
 func (s *Store) showLogin(name string) {
 	node := s.running.Load()
 	if node == nil || !s.links.rights.mayShow(name) {

@@ -21,9 +21,8 @@ import (
 //	crc     uint32, CRC-32C of kind and payload
 //	payload
 //
-// The header section is first and holds the version of the format, that of the image, and the
-// last request of every node. Records sections hold encoded records, whole ones. The end
-// section holds the number of records.
+// The header section comes first and holds the format version, the image version, and the last request of every node. Each
+// records section holds whole encoded records. The end section holds the number of records.
 const (
 	snapshotFormat = 1
 
@@ -117,7 +116,7 @@ func writeSection(out io.Writer, kind byte, payload []byte) error {
 	return err
 }
 
-// sectionReader reads sections into a buffer that grows with the bytes that really come.
+// sectionReader reads sections. It grows its buffer as data arrives and does not trust the declared size.
 type sectionReader struct {
 	src io.Reader
 	buf []byte

@@ -7,12 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// watchedStable is a stable store that reports writes that fail. Raft panics when it cannot write the term. To prevent
-// that, its goroutine ends here, and no further command is decided.
+// watchedStable is a stable store that reports failed writes. Raft panics when it cannot write the term. To prevent the
+// panic, SetUint64 ends the calling goroutine instead of returning, and no further command is decided.
 type watchedStable struct {
 	raft.StableStore
 	failed func(error)
-	err    error // of the term
+	err    error // the error from writing the term
 }
 
 // Set implements raft.StableStore.
@@ -47,7 +47,7 @@ func newRaft(config *raft.Config, machine raft.FSM, logs raft.LogStore, stable *
 		err  error
 		done = make(chan struct{})
 	)
-	go func() { // a goroutine of its own: SetUint64 ends it if the term cannot be written
+	go func() { // in its own goroutine, because SetUint64 calls runtime.Goexit if the term cannot be written
 		defer close(done)
 		defer func() {
 			if p := recover(); p != nil { // an entry of the log cannot be read

@@ -31,7 +31,7 @@ type Store struct {
 	opts    Options
 	raft    *raft.Raft
 	log     *wal.WAL
-	meta    *metaStore // of log, which does not close it
+	meta    *metaStore // the meta store of log; log.Close does not close it
 	machine *machine
 	// links are the connections with other nodes, nil if there are none. transport is Raft's.
 	links     *links
@@ -43,7 +43,7 @@ type Store struct {
 	opened    chan struct{} // closed when there is a Raft node, or never will be
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
-	decided   chan struct{} // closed when nothing is decided any more, and all that was is answered
+	decided   chan struct{} // closed when the deciding goroutine has ended and all commands are answered
 	failed    chan error    // holds the first failed write of the log
 	// requests is what the deciding goroutine takes commands from. When it is full, callers
 	// wait until their context is over.
@@ -55,11 +55,13 @@ type Store struct {
 	closeErr  error
 	wg        sync.WaitGroup
 
-	running   atomic.Pointer[raft.Raft] // raft, for callers that may come before it is set
+	running   atomic.Pointer[raft.Raft] // the raft field, for callers that may run before it is set
 	alone     atomic.Bool               // this node is the whole cluster, according to the log
-	inCluster atomic.Bool               // this node has part in a cluster, or had
+	inCluster atomic.Bool               // this node is or was a member of a cluster
 	admitting sync.Mutex                // serializes changes of the cluster's membership
-	told      atomic.Pointer[string]    // the cluster's id and recovery, as others say, while this node has no metadata
+	// told is the cluster id, with its recovery suffix, as other nodes report it. It is used while this node has no
+	// metadata.
+	told atomic.Pointer[string]
 
 	// Used by the deciding goroutine alone.
 	controller *controller.Controller
@@ -71,9 +73,9 @@ type Store struct {
 
 var _ metadata.Store = (*Store)(nil)
 
-// Open opens the store in opts.Dir, or creates it, and returns when its image can be served. A node that is alone has
-// then applied every committed entry and is the controller. A node among others then knows the cluster. The first start
-// of a cluster waits for all its voters.
+// Open opens the store in opts.Dir, or creates it, and returns when its image can be served. At that point a single node has
+// applied every committed entry and is the controller. A node of a larger cluster knows which cluster it belongs to. The
+// first start of a cluster waits for all its voters.
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	if opts.Dir == "" {
@@ -210,7 +212,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	}
 	s.running.Store(s.raft)
 	if s.links != nil && existing {
-		s.links.start() // not before its snapshot says which cluster this is
+		s.links.start() // only now, because the restored snapshot supplies the cluster id
 	}
 	defer func() {
 		if err != nil {
@@ -283,8 +285,8 @@ func (s *Store) connect(logger *raftLogger) {
 	}}
 }
 
-// isBootstrapped reports whether the store has more than the first term, which is what raft.BootstrapCluster writes
-// first. If a crash left only the term, isBootstrapped resets it, because the cluster had not begun.
+// isBootstrapped reports whether the store contains more than the initial term, which raft.BootstrapCluster writes first. If
+// a crash left only the term, isBootstrapped resets it, because the cluster was never created.
 func (s *Store) isBootstrapped(snapshots raft.SnapshotStore) (bool, error) {
 	last, err := s.log.LastIndex()
 	if err != nil || last > 0 {
@@ -305,8 +307,8 @@ func (s *Store) isBootstrapped(snapshots raft.SnapshotStore) (bool, error) {
 // directoryIDKey is the key in the stable store for the id with which the store was made.
 var directoryIDKey = []byte("BarnabasDirectoryID")
 
-// readDirectoryID replaces the id of the options by the store's own. It reports false if the store has none, like those
-// of the first versions.
+// readDirectoryID replaces opts.DirectoryID with the id saved in the store. It returns false if the store has none, as with
+// stores that early versions of this program created.
 func (s *Store) readDirectoryID() (noted bool, err error) {
 	b, err := s.log.Get(directoryIDKey)
 	if err != nil || len(b) != len(s.opts.DirectoryID) {
@@ -321,8 +323,8 @@ func (s *Store) readDirectoryID() (noted bool, err error) {
 var lastIndexKey = []byte("BarnabasLastIndex")
 
 // checkLastIndex returns an error if the log has become shorter, because one of its files was lost or damaged. raft-wal
-// takes that for the effect of a crash. Topics would be forgotten, and their partitions set aside. But a crash removes no
-// entry that had been written.
+// would treat that as the effect of a crash and continue, so topics would be forgotten and their partitions set aside. A
+// real crash never removes an entry that was completely written.
 func (s *Store) checkLastIndex(snapshots raft.SnapshotStore) error {
 	had := s.meta.noted()
 	last, err := s.log.LastIndex()
@@ -342,8 +344,8 @@ func (s *Store) checkLastIndex(snapshots raft.SnapshotStore) error {
 	return nil
 }
 
-// removeReplacedLog removes a log that ends before the newest snapshot. Another node sent that snapshot, and this one was
-// killed before it had removed the log. raft-wal would refuse the entries that follow the snapshot.
+// removeReplacedLog removes a log that ends before the newest snapshot. This happens if another node sent the snapshot and
+// this node was killed before it had removed its old log. raft-wal would refuse the entries that follow the snapshot.
 func (s *Store) removeReplacedLog(snapshots raft.SnapshotStore) error {
 	last, err := s.log.LastIndex()
 	if err != nil || last == 0 {
@@ -380,8 +382,8 @@ func Exists(dir string) bool {
 	return false
 }
 
-// aloneTrailingLogs is how many entries of the log are kept behind a snapshot while there is no follower that needs them
-// to catch up.
+// aloneTrailingLogs is how many log entries a single node keeps after taking a snapshot. It has no follower that would need
+// more to catch up.
 const aloneTrailingLogs = 128
 
 func (s *Store) raftConfig(logger *raftLogger) *raft.Config {
@@ -392,24 +394,24 @@ func (s *Store) raftConfig(logger *raftLogger) *raft.Config {
 	config.HeartbeatTimeout = s.opts.HeartbeatTimeout + time.Millisecond
 	config.ElectionTimeout = config.HeartbeatTimeout
 	config.LeaderLeaseTimeout = s.opts.HeartbeatTimeout
-	config.CommitTimeout = s.opts.HeartbeatTimeout / 2 // followers are told sooner, see audience
+	config.CommitTimeout = s.opts.HeartbeatTimeout / 2 // audience notifies followers sooner than this
 	config.SnapshotThreshold = s.opts.SnapshotThreshold
 	config.TrailingLogs = aloneTrailingLogs
 	config.MaxAppendEntries = 512
-	config.BatchApplyCh = false // Raft never answers what is in the buffer when it stops, and Close waits for that
+	config.BatchApplyCh = false // on shutdown Raft never answers buffered proposals, and Close would wait for them
 	config.NoLegacyTelemetry = true
 	return config
 }
 
-// checkMembership returns an error if the directory belongs to another node, or to a cluster of which the configuration
-// names no other controller.
+// checkMembership returns an error if the directory belongs to another node, or if it belongs to a cluster of several nodes
+// while the configuration lists no other controller.
 func (s *Store) checkMembership(id raft.ServerID) error {
 	servers := s.servers()
 	if len(servers) == 0 {
 		if s.links == nil {
 			return errors.New("it has neither a log nor a snapshot that says which node it belongs to")
 		}
-		return nil // waiting to be taken in
+		return nil // this node is waiting to join
 	}
 	others := []string{}
 	known := false
@@ -426,7 +428,7 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 	case s.links == nil && len(others) > 0:
 		return fmt.Errorf("it belongs to a cluster with the nodes %s, and the configuration names none of them (controller.quorum.voters)", strings.Join(others, ", "))
 	}
-	return nil // removed or not yet taken in, if it is not known
+	return nil // if this node is not listed, it was removed or has not joined yet
 }
 
 // watchForCluster lets Open return on a follower, once its image has the id of the cluster.
@@ -459,10 +461,10 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 	return s.machine.publisher.Subscribe(fn)
 }
 
-// Raft returns the Raft node, for looking at.
+// Raft returns the Raft node, for inspection.
 func (s *Store) Raft() *raft.Raft { return s.raft }
 
-// watchedLog is a log that reports writes that fail, and notes its end after the others.
+// watchedLog is a log that reports failed writes, and records its last index after each successful write.
 type watchedLog struct {
 	*wal.WAL
 	meta   *metaStore
@@ -484,11 +486,11 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-// fail sends the first failed write to the channel of Failed.
+// fail sends the first write error to the channel that Failed returns.
 func (s *Store) fail(err error) {
 	select {
 	case s.failed <- fmt.Errorf("the metadata log in %s cannot be written: %w", s.opts.Dir, err):
-	default: // not the first
+	default: // an earlier error is already waiting
 	}
 }
 
@@ -510,7 +512,7 @@ func (s *Store) Close() error {
 		}
 		close(s.closing)
 		s.start(errors.New("closed"))
-		// Stop Raft first: then every call for which the deciding goroutine waits fails.
+		// Stop Raft first, so that any call on which the deciding goroutine is blocked fails.
 		err := s.raft.Shutdown().Error()
 		<-s.decided
 		if s.links != nil {

@@ -15,10 +15,9 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// The append that fills a segment seals it: it writes the segment's index before its commit frame. The metaStore notes
-// only afterwards, when the append has been answered, that the segment is sealed. A crash in between leaves a segment
-// that is sealed but not noted as sealed. raft-wal then neither appends to it nor begins another one. mendTail repairs
-// that.
+// The append that fills a segment also seals it: it writes the segment's index before its commit frame. The metaStore
+// records the segment as sealed only later, after the append has returned. A crash in between leaves a segment that is
+// sealed on disk but not in the metaStore. raft-wal then neither appends to it nor starts a new one. mendTail repairs this.
 //
 // A segment is a header and frames, each padded to eight bytes:
 //
@@ -37,10 +36,10 @@ const (
 
 // sealedTail is what scanTail finds out about a segment that ends with an index.
 type sealedTail struct {
-	indexStart int64  // of the index, behind its frame header; 0 if there is none
-	entries    uint64 // committed ones
+	indexStart int64  // file offset of the index, after its frame header; 0 if there is none
+	entries    uint64 // number of committed entries
 	whole      bool   // the append that wrote the index was committed
-	end        int64  // of the last good commit frame; 0 if there is none
+	end        int64  // file offset after the last good commit frame; 0 if there is none
 }
 
 // scanTail reads a segment as raft-wal does after a crash.
@@ -93,10 +92,10 @@ func scanTail(f io.ReaderAt) (sealedTail, error) {
 	return out, nil
 }
 
-// mendTail completes the sealing of the last segment after a crash, and returns the state with which the log can go on.
-// If the append that sealed the segment was committed, the segment is noted as sealed and the next one becomes the tail,
-// which raft-wal creates if it is missing. Otherwise the index is cut off, with the rest of that append. noted is an
-// index that the log is known to have reached. If the log would end before it, nothing is cut off.
+// mendTail completes the sealing of the last segment after a crash, and returns the repaired state. If the append that
+// sealed the segment was committed, the segment is marked as sealed and the next one becomes the tail; raft-wal creates that
+// file if it is missing. Otherwise the segment's index is truncated, along with the rest of that append. The argument noted
+// is a Raft index that the log is known to have reached. Nothing is truncated if the log would then end before it.
 func mendTail(dir string, state types.PersistentState, noted uint64) (_ types.PersistentState, changed bool, err error) {
 	if len(state.Segments) == 0 {
 		return state, false, nil
@@ -153,7 +152,7 @@ func indexSegments(dir string, state types.PersistentState) (_ types.PersistentS
 	return state, changed, nil
 }
 
-// writeIndex writes the index of the first entries of a segment behind them, and returns where it starts.
+// writeIndex indexes the first count entries of a segment. It writes the index right after them and returns its offset.
 func writeIndex(name string, count int) (start int64, err error) {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {

@@ -17,18 +17,20 @@ import (
 )
 
 const (
-	// waitingLogInterval is the time between two log lines about the same thing that is waited for.
+	// waitingLogInterval is the time between repeated log messages about the same wait.
 	waitingLogInterval = 10 * time.Second
-	// waitingPatience is for how many heartbeat timeouts there may be no leader before that is logged. An election takes less.
+	// waitingPatience is the number of heartbeat timeouts without a leader before a warning is logged. An election takes
+	// less.
 	waitingPatience = 3
-	// askDoctor is the next step for the operator of a node that waits for others.
+	// askDoctor is the advice that is logged for the operator while a node waits for other nodes.
 	askDoctor = "start the controllers that are down; `barnabas doctor server.properties` checks the names, ports and secrets of all"
 )
 
-// reportWaiting logs why this node is not part of the cluster that its configuration names, until the store closes: as long as
-// no controller leads, and once if this node is a cluster of its own though it knows of other controllers.
+// reportWaiting runs until the store closes, and logs why this node is not part of the configured cluster. It warns
+// repeatedly while there is no leader, and once if this node is a single-node cluster although the configuration lists other
+// controllers.
 func (s *Store) reportWaiting() {
-	var since, logged time.Time // since when there is no leader, and when that was logged
+	var since, logged time.Time // when the leader was lost, and when that was last logged
 	saidAlone := ""
 	ticker := time.NewTicker(s.opts.HeartbeatTimeout)
 	defer ticker.Stop()
@@ -65,9 +67,9 @@ func (s *Store) reportWaiting() {
 	}
 }
 
-// checkOthers refuses to open a cluster of one node if a controller that the configuration names belongs to another
-// cluster: both had been started alone before. Clients that know both nodes would write to two clusters. Only the node with
-// the higher id refuses, so the older one, which mostly has the lower id and the data, can always be started.
+// checkOthers refuses to open a single-node cluster if a configured controller belongs to another cluster. This happens when
+// both nodes were first started on their own. Clients that know both nodes would write to two different clusters. Only the
+// node with the higher id refuses, so the older node, which usually has the lower id and the data, can always be started.
 func (s *Store) checkOthers(ctx context.Context) error {
 	if s.links == nil {
 		return nil
@@ -91,8 +93,8 @@ func (s *Store) checkOthers(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// isForming reports whether no other controller of the configuration knows a cluster, as far as they can be reached, and this
-// node does not either. A controller that refuses this node may be part of a cluster.
+// isForming reports whether a new cluster is still being formed: neither this node nor any reachable configured controller
+// belongs to a cluster. A controller that refuses this node may belong to one, so a refusal gives false.
 func (s *Store) isForming() bool {
 	if s.greeting().InCluster {
 		return false
@@ -123,7 +125,7 @@ func (s *Store) describeVoters() string {
 			switch {
 			case err != nil:
 				answers[i] = address + ": " + reasonOf(address, err)
-			case w.Name == string(s.serverID()): // another name of this node
+			case w.Name == string(s.serverID()): // another address of this node
 			case w.InCluster:
 				answers[i] = address + ": reached, knows no leader either"
 			default:
@@ -135,7 +137,7 @@ func (s *Store) describeVoters() string {
 	return strings.Join(slices.DeleteFunc(answers, func(a string) bool { return a == "" }), "; ")
 }
 
-// reasonOf returns the first cause of a failed connection to an address in the words of an operator.
+// reasonOf describes the root cause of a failed connection in terms that an operator can act on.
 func reasonOf(address string, err error) string {
 	var name *net.DNSError
 	var dialed *net.OpError

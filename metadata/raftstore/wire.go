@@ -22,8 +22,8 @@ import (
 //	struct            uvarint size in bytes, the fields in order
 //	error             varint code, 0 for nil; string message
 //
-// A struct may get further fields at its end. A node that does not know them skips them, and a node that does not receive
-// them has zeros. The type and the place of a field must never change.
+// New fields may be added at the end of a struct. A node that does not know them skips them, and a node that does not
+// receive them leaves them zero. The type and the position of a field must never change.
 
 // maxDecodedBytes bounds what one message may take in memory.
 const maxDecodedBytes = 512 << 20
@@ -149,7 +149,7 @@ func (d *decoder) bytes(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// length reads the length of a slice or map whose elements have a size in memory.
+// length reads the length of a slice or map, and charges size bytes per element to the memory budget.
 func (d *decoder) length(size uintptr) (n int, isNil bool, err error) {
 	x, err := d.uvarint()
 	if err != nil || x == 0 {
