@@ -26,11 +26,11 @@ type partitionsNode struct {
 type partitionEntry struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
-	Replicas  []int32 `json:"replicas,omitempty"` // of reassignments
+	Replicas  []int32 `json:"replicas,omitempty"` // only in reassignments
 }
 
-// readPartitions reads one of these znodes and watches it. stat is nil if there is none. One that cannot be understood
-// names no partitions.
+// readPartitions reads and watches one of the znodes above. stat is nil if the znode does not exist. A malformed znode is
+// treated as listing no partitions.
 func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.Stat, err error) {
 	data, stat, err := s.session.await(path)
 	if err != nil || stat == nil {
@@ -103,10 +103,10 @@ func (s *Store) reassignAsAsked() error {
 		})
 		switch {
 		case len(left) == len(entries) && len(left) > 0:
-			return nil // publish causes another look when partitions have changed
+			return nil // publish triggers another check when partitions change
 		case len(left) == 0:
 			err = s.deleteAsController(reassignPath)
-		default: // the next controller would begin the complete ones again, and undo later changes
+		default: // drop the completed ones, or the next controller would redo them and undo later changes
 			err = s.keepEntries(left, stat.Version)
 		}
 		if err != nil {
@@ -150,8 +150,8 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 	})
 }
 
-// balance elects preferred leaders, for brokers that lead too few of the partitions of which they are the first replica.
-// It also elects leaders for partitions without one, in topics that allow unclean elections. With mu held.
+// balance elects preferred leaders for brokers that lead too few of their preferred partitions. It also elects leaders for
+// leaderless partitions in topics that allow unclean elections. The caller must hold mu.
 func (s *Store) balance() error {
 	if !s.leads.Load() {
 		return nil
@@ -170,7 +170,7 @@ func (s *Store) balance() error {
 	})
 }
 
-// electUnclean elects leaders where there are none and the settings of the topic allow any replica.
+// electUnclean elects leaders for leaderless partitions in topics that allow unclean elections.
 func (s *Store) electUnclean() error {
 	for more := true; more; {
 		err := s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, _ error) {
@@ -184,10 +184,11 @@ func (s *Store) electUnclean() error {
 	return nil
 }
 
-// imbalanced looks for live brokers for which others lead more than a percentage of the partitions of which they are the
-// first replica. It returns those of these partitions that the broker can lead now.
+// imbalanced finds the live brokers for which more than the given percentage of their preferred partitions are led by other
+// brokers. It returns the partitions that these brokers can take back now.
 func imbalanced(m *metadata.Image, percentage int) (all []protocol.TopicPartition) {
-	preferred, led := map[int32]int{}, map[int32][]protocol.TopicPartition{} // by first replica; led has what others lead
+	// Both maps are keyed by preferred leader. The map led holds the partitions that their preferred leader does not lead.
+	preferred, led := map[int32]int{}, map[int32][]protocol.TopicPartition{}
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
 			first := p.Replicas[0]

@@ -32,7 +32,8 @@ func (s *Store) assignTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 	return results, nil
 }
 
-// writeAssignments writes the znodes of new topics, and returns those that the controller brings online. With mu held.
+// writeAssignments writes the znodes of new topics, and returns the topics that the controller will bring online. The caller
+// must hold mu.
 func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.CreateTopicResult, assigned []*metadata.Topic, err error) {
 	image := s.Image()
 	records, results := s.controller.CreateTopics(image, in)
@@ -52,7 +53,8 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 			assigned = append(assigned, topic)
 		case errors.Is(err, zk.ErrNodeExists):
 			refused[topic.Name] = protocol.ErrTopicAlreadyExists
-			if _, mark, err := s.session.get(deleteTopicsPath + "/" + topic.Name); err == nil && mark == nil { // another broker was first
+			// The topic exists and is not being deleted, so another broker created it first.
+			if _, mark, err := s.session.get(deleteTopicsPath + "/" + topic.Name); err == nil && mark == nil {
 				assigned = append(assigned, topic)
 			}
 		default:

@@ -7,10 +7,10 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// sequencePath is the znode whose version is the number of ids that were drawn.
+// sequencePath is the znode whose version counts the broker ids allocated so far.
 const sequencePath = "/brokers/seqid"
 
-// DrawBrokerID returns an id above reserved that no broker has drawn before.
+// DrawBrokerID allocates a broker id that is greater than reserved and has never been allocated before.
 func DrawBrokerID(ctx context.Context, opts Options, reserved int32) (int32, error) {
 	opts.complete()
 	ctx, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
@@ -28,7 +28,7 @@ func DrawBrokerID(ctx context.Context, opts Options, reserved int32) (int32, err
 		switch {
 		case err == nil:
 			return reserved + responses[0].Stat.Version, nil
-		case !errors.Is(err, errUnknown) || ctx.Err() != nil: // else an id may be lost, which does no harm
+		case !errors.Is(err, errUnknown) || ctx.Err() != nil: // a retry may skip an id, which is harmless
 			return -1, err
 		}
 	}

@@ -75,8 +75,8 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 	})
 }
 
-// withGivenIDs returns a request in which topics have the ids of the image. A replica that is older than the id of its
-// topic still uses the id made from the name.
+// withGivenIDs returns the request with the topic ids that the image uses. A replica that was created before its topic got
+// an id still sends the id derived from the name (metadata.IDOfName).
 func withGivenIDs(image *metadata.Image, in metadata.AlterPartition) metadata.AlterPartition {
 	if !slices.ContainsFunc(in.Partitions, func(c metadata.ISRChange) bool {
 		return metadata.IsIDOfName(c.TopicID) && image.TopicByID(c.TopicID) == nil
@@ -122,8 +122,8 @@ func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []pro
 	return controller.ListPartitionReassignments(s.Image(), partitions), nil
 }
 
-// AssignReplicasToDirs implements metadata.Store. ZooKeeper has no place for it: it is forgotten
-// with the process, and the broker then looks for its replicas in all its directories.
+// AssignReplicasToDirs implements metadata.Store. ZooKeeper does not store the assignment, so it is lost when the process
+// ends. The broker then looks for its replicas in all its directories.
 func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignReplicasToDirs) ([]metadata.AssignDirResult, error) {
 	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AssignDirResult, error) {
 		return c.AssignReplicasToDirs(m, in)
@@ -193,8 +193,8 @@ func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error
 	return refused, nil
 }
 
-// checkZnode returns an error if ZooKeeper has no place for the settings of a resource. The controller refuses resources
-// that are not valid at all.
+// checkZnode returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
+// invalid for other reasons are left for the controller to refuse.
 func checkZnode(r metadata.ConfigResource) error {
 	if r.Name == "" || r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource {
 		return nil
@@ -253,7 +253,7 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
 	return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
 		records, out := c.CreateACLs(m, acls)
-		hasSlash := func(name string) bool { return strings.Contains(name, "/") } // which parts znodes
+		hasSlash := func(name string) bool { return strings.Contains(name, "/") } // a slash separates znode names
 		for i, a := range acls {
 			if out[i] == nil && hasSlash(a.ResourceName) {
 				out[i] = protocol.Errorf(protocol.ErrInvalidRequest, "ACL binding contains invalid resource name: %s", a.ResourceName)

@@ -20,19 +20,19 @@ import (
 // and authenticates before the client library sends anything else.
 type connection struct {
 	net.Conn
-	host      string // by the name that it has in zookeeper.connect
+	host      string // as named in zookeeper.connect
 	mechanism sasl.Mechanism
 	lease     *lease
-	refused   chan<- error  // takes the first refusal of the credentials
-	failed    func(error)   // is told why the connection did not begin
-	patience  time.Duration // for the first answers of the server
-	asked     bool          // for the session
+	refused   chan<- error  // receives the first authentication failure
+	failed    func(error)   // called with the reason if the handshake fails
+	patience  time.Duration // timeout for the server's handshake responses
+	asked     bool          // the session request has been sent
 	begun     bool
-	ahead     bytes.Reader // what has been read and not been taken
+	ahead     bytes.Reader // bytes read during the handshake that the client library has not consumed yet
 	answers   frameReader
 }
 
-// handshakeMaxBytes bounds the first answers of a server.
+// handshakeMaxBytes limits the size of a server's handshake responses.
 const handshakeMaxBytes = 64 << 10
 
 // handshakeTimeout returns how long to wait for the first answers of a server, after a number of failures. It is short at
@@ -66,8 +66,8 @@ func (c *connection) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// pingID is the request id that ZooKeeper's clients give pings. The client library sends one each third of the session
-// timeout, whatever else it sends.
+// pingID is the request id that ZooKeeper clients use for pings. The client library sends a ping every third of the session
+// timeout, regardless of other traffic.
 const pingID = -2
 
 // Write implements net.Conn. The client library writes one request at a time; the first one asks for the session.
@@ -81,10 +81,10 @@ func (c *connection) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// frameReader finds the ids in a stream of answers. An answer has its size and its id in front, 4 bytes each.
+// frameReader extracts the request ids from a stream of responses. Each response starts with its size and id, 4 bytes each.
 type frameReader struct {
-	head []byte // of the present answer, until it is complete
-	left int    // bytes of the present answer behind its id
+	head []byte // the size and id of the current response, as far as they have arrived
+	left int    // bytes of the current response that remain to be skipped
 }
 
 // read takes the next bytes of the stream and calls found for each id in them.
@@ -105,7 +105,7 @@ func (r *frameReader) read(b []byte, found func(id int32)) {
 	}
 }
 
-// begin reads the answer to the request for a session, and authenticates in it.
+// begin reads the response to the session request, and then authenticates the session.
 func (c *connection) begin() (answer []byte, err error) {
 	c.SetDeadline(time.Now().Add(c.patience))
 	defer c.SetDeadline(time.Time{})
@@ -117,7 +117,7 @@ func (c *connection) begin() (answer []byte, err error) {
 		return nil, errors.New("the answer of the ZooKeeper server is too short")
 	}
 	timeout, session := int32(binary.BigEndian.Uint32(body[4:])), binary.BigEndian.Uint64(body[8:])
-	if session != 0 { // else it has expired
+	if session != 0 { // 0 means that the session has expired
 		c.lease.begin(time.Duration(timeout) * time.Millisecond)
 		if c.mechanism != nil {
 			if err := c.authenticate(); err != nil {
@@ -158,7 +158,7 @@ func (c *connection) authenticate() error {
 	if err != nil {
 		return err
 	}
-	finished := false // with the token that is sent next
+	finished := false // true if the next token to send is the last
 	for number := uint32(1); ; number++ {
 		frame := binary.BigEndian.AppendUint32(nil, uint32(12+len(token)))
 		frame = binary.BigEndian.AppendUint32(frame, number)
@@ -192,20 +192,21 @@ func (c *connection) authenticate() error {
 	}
 }
 
-// errAuthentication says that ZooKeeper does not take this broker's credentials.
+// errAuthentication means that ZooKeeper rejected this broker's credentials.
 var errAuthentication = errors.New("the server refuses the credentials")
 
-// lease tracks until when a session certainly lasts. A server ends a session when it has heard nothing from the client
-// for the session timeout. The client counts from the newest ping that is known to have arrived.
+// lease tracks how long a session is guaranteed to last. A server ends a session when it has heard nothing from the client
+// for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have
+// arrived.
 //
-// Other requests do not count. After a pause of the process, answers to requests from before it are read when new requests
-// have been sent already, and would look like answers to these.
+// Other requests do not count. If the process is paused, responses to requests from before the pause may be read after new
+// requests have been sent, and would be mistaken for responses to the new requests.
 type lease struct {
 	timeout atomic.Int64
-	heard   atomic.Pointer[time.Time] // when the newest ping was sent that is known to have arrived
+	heard   atomic.Pointer[time.Time] // send time of the newest ping that is known to have arrived
 
 	mu   sync.Mutex
-	sent []time.Time // of the request for the session and of pings without an answer, in order
+	sent []time.Time // send times of the unanswered session request and pings, oldest first
 }
 
 func (l *lease) begin(timeout time.Duration) {
@@ -213,7 +214,7 @@ func (l *lease) begin(timeout time.Duration) {
 	l.answered()
 }
 
-// connects notes when a new connection asks for the session. Pings of the last connection get no answer any more.
+// connects records when a new connection requests the session. Pings on the previous connection will never be answered.
 func (l *lease) connects(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -227,7 +228,7 @@ func (l *lease) pings(now time.Time) {
 	l.sent = append(l.sent, now)
 }
 
-// answered notes the answer to the oldest of them. A server answers in the order of the requests.
+// answered records the response to the oldest entry in l.sent. A server responds in request order.
 func (l *lease) answered() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -238,8 +239,8 @@ func (l *lease) answered() {
 	}
 }
 
-// isSure reports whether the session cannot have expired yet. Both clocks of the machine must say so: one of them stands
-// still while the machine sleeps, the other can be set.
+// isSure reports whether the session cannot have expired yet. The monotonic clock and the wall clock must agree on this,
+// because the first stops while the machine sleeps and the second can be changed.
 func (l *lease) isSure() bool {
 	heard := l.heard.Load()
 	if heard == nil {
@@ -255,7 +256,7 @@ type hosts struct {
 	mu      sync.Mutex
 	servers []string
 	next    int
-	tried   int // since the last connection
+	tried   int // servers tried since the last successful connection
 }
 
 // Init implements zk.HostProvider.

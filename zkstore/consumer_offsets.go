@@ -12,13 +12,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// consumerOffsetPath is where consumers up to Kafka 0.8 keep the offset of a partition, and brokers what is committed with version 0.
+// consumerOffsetPath returns the znode with a group's offset for a partition. Consumers up to Kafka 0.8 write it directly,
+// and brokers write it for OffsetCommit version 0.
 func consumerOffsetPath(group string, tp protocol.TopicPartition) string {
 	return fmt.Sprintf("/consumers/%s/offsets/%s/%d", group, tp.Topic, tp.Partition)
 }
 
-// ConsumerOffsets returns the offsets that a group has in /consumers. The errors stand in the order of the partitions; that of a partition
-// without an offset is UNKNOWN_TOPIC_OR_PARTITION.
+// ConsumerOffsets returns the offsets that a group has in /consumers. Offsets and errors are in the order of the partitions.
+// A partition without an offset gets UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Store) ConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition) ([]int64, []error) {
 	offsets, errs := make([]int64, len(partitions)), make([]error, len(partitions))
 	parallel(len(partitions), func(i int) error {
@@ -84,7 +85,7 @@ func ReadConsumerOffsets(ctx context.Context, opts Options) (map[string]map[prot
 				}
 				offset, err := strconv.ParseInt(string(data), 10, 64)
 				if err != nil {
-					continue // no offset, for brokers too
+					continue // not a valid offset; a broker could not serve it either
 				}
 				if all[group] == nil {
 					all[group] = map[protocol.TopicPartition]int64{}
@@ -96,7 +97,7 @@ func ReadConsumerOffsets(ctx context.Context, opts Options) (map[string]map[prot
 	return all, nil
 }
 
-// SetConsumerOffsets writes offsets of a group to /consumers. Offsets and errors stand in the order of the partitions.
+// SetConsumerOffsets writes offsets of a group to /consumers. Offsets and errors are in the order of the partitions.
 func (s *Store) SetConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition, offsets []int64) []error {
 	errs := make([]error, len(partitions))
 	parallel(len(partitions), func(i int) error {

@@ -17,7 +17,7 @@ import (
 
 // controllerLink is the connection to the broker that is the controller.
 type controllerLink struct {
-	turn chan struct{} // holds one element while a request uses the fields that follow
+	turn chan struct{} // a lock: holds one element while a request uses the next three fields
 
 	controller int32
 	epoch      int32 // of the controller
@@ -43,7 +43,7 @@ func (l *controllerLink) disconnect() {
 	}
 }
 
-// begin returns a context that abandoned can cancel.
+// begin returns a context that the method abandoned can cancel.
 func (l *controllerLink) begin(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()
@@ -52,7 +52,7 @@ func (l *controllerLink) begin(ctx context.Context) (context.Context, context.Ca
 	return ctx, cancel
 }
 
-// abandoned cancels the request that is under way. There is another controller now, and the one that was asked may never
+// abandoned cancels the request in flight. It is called when the controller changes, because the old controller may never
 // answer.
 func (l *controllerLink) abandoned() {
 	l.mu.Lock()
@@ -115,20 +115,20 @@ func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]meta
 	results := make([]metadata.AlterPartitionResult, len(in.Partitions))
 	places := map[protocol.TopicPartition]int{}
 	for i, change := range in.Partitions {
-		// The controller tells a broker what it leads before it sends the metadata of a new topic. So a topic that is not
-		// known here may exist, and its leader has to ask again.
+		// The controller sends LeaderAndIsr before the metadata of a new topic. So a topic that is not in the image may
+		// still exist, and the default result is an error that makes the leader retry.
 		results[i] = metadata.AlterPartitionResult{TopicID: change.TopicID, Partition: change.Partition, Err: protocol.ErrNotController}
 		topic := image.TopicByID(change.TopicID)
 		if topic == nil {
 			continue
 		}
 		if topic.GivenID().IsZero() {
-			request.Version = 1 // the last with names
+			request.Version = 1 // the last version that uses topic names
 		}
 		places[protocol.TopicPartition{Topic: topic.Name, Partition: change.Partition}] = i
 		p := kmsg.AlterPartitionRequestTopicPartition{Partition: change.Partition, LeaderEpoch: change.LeaderEpoch, PartitionEpoch: change.PartitionEpoch,
 			LeaderRecoveryState: int8(change.Recovery)}
-		for _, member := range change.ISR { // in the fields of both versions, because the version of the controller decides which is sent
+		for _, member := range change.ISR { // fill both fields: which one is sent depends on the controller's version
 			p.NewISR = append(p.NewISR, member.Broker)
 			p.NewEpochISR = append(p.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: member.Broker, BrokerEpoch: -1})
 		}
@@ -171,8 +171,8 @@ func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]meta
 	return results, nil
 }
 
-// askProducerIDs gets a block of producer ids from the controller. Where brokers speak the protocol of Kafka 2.8 or older, they
-// take it from ZooKeeper themselves.
+// askProducerIDs gets a block of producer ids from the controller. If the cluster uses the protocol of Kafka 2.8 or older,
+// the broker reserves the block in ZooKeeper itself.
 func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBlock, err error) {
 	request := kmsg.NewPtrAllocateProducerIDsRequest()
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
@@ -224,14 +224,14 @@ func (s *Store) takeProducerIDs() (block metadata.ProducerIDBlock, err error) {
 	}
 }
 
-// shutdownPause is how long a stopping broker waits before it asks the controller again, and shutdownTries
-// how often it asks: partitions that only this broker has in sync stay with it.
+// shutdownPause is how long a stopping broker waits before it asks the controller again, and shutdownTries is how often it
+// asks. The limit is needed because a partition with no other in-sync replica cannot be moved.
 const (
 	shutdownPause = time.Second
 	shutdownTries = 3
 )
 
-// askShutdown asks the controller to move away what this broker leads.
+// askShutdown asks the controller to move this broker's leaderships to other brokers.
 func (s *Store) askShutdown(ctx context.Context) (metadata.BrokerHeartbeatResult, error) {
 	result := metadata.BrokerHeartbeatResult{IsCaughtUp: true}
 	for try := 1; ; try++ {

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// deletion is a topic that has left the metadata. Its znodes stay until every other broker that has replicas of it has
-// deleted them: a new topic of that name would find their logs.
+// deletion is a topic that has been removed from the metadata. Its znodes stay until all other brokers have deleted their
+// replicas of it. Otherwise a new topic with the same name would find the old logs.
 type deletion struct {
 	topic    *metadata.Topic
 	waitsFor []int32
@@ -44,7 +44,7 @@ func (s *Store) endDeletions() (err error) {
 	return err
 }
 
-// endDeletion removes the znodes of one such topic. As long as it is in s.deletions, they are not taken for a topic.
+// endDeletion removes the znodes of a deleted topic. While the topic is in s.deletions, readers ignore its znodes.
 func (s *Store) endDeletion(name string) error {
 	if err := s.deleteTopic(name); err != nil {
 		return fmt.Errorf("remove the znodes of the deleted topic %s: %w", name, err)
@@ -82,7 +82,7 @@ func (s *Store) finishDeletions() error {
 	if err := s.apply(records); err != nil {
 		return err
 	}
-	return errors.Join(err, s.endDeletions()) // also of those whose mark is gone, with the answer lost
+	return errors.Join(err, s.endDeletions()) // also covers topics whose marker was deleted but the response was lost
 }
 
 // deleteTopic removes a topic's znodes. The mark that the topic is being deleted goes last.

@@ -22,7 +22,7 @@ type digest struct{ user, password string }
 // Name implements sasl.Mechanism.
 func (digest) Name() string { return "DIGEST-MD5" }
 
-// Authenticate implements sasl.Mechanism. The server speaks first.
+// Authenticate implements sasl.Mechanism. There is no initial response: the server sends the first challenge.
 func (d digest) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
 	return &digestSession{digest: d, clientNonce: strings.ToLower(rand.Text())}, nil, nil
 }

@@ -14,23 +14,23 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// director sends the controller's decisions to one other broker: what its replicas have to do, which brokers are alive,
-// and which broker leads each partition. It sends what differs between the newest image and the one that the broker has
-// taken over, until the broker is gone.
+// director sends the controller's decisions to one other broker: what its replicas have to do, which brokers are alive, and
+// which broker leads each partition. It sends the difference between the newest image and the last image that the broker
+// acknowledged. It runs until the broker is gone.
 type director struct {
 	store  *Store
 	broker *metadata.Broker // as it has registered
 	epoch  int32            // of the controller
 	wake   chan struct{}    // holds one token while there may be something to send
 	cancel context.CancelFunc
-	taken  atomic.Int64 // the version of the image that the broker has taken over
+	taken  atomic.Int64 // version of the last image that the broker acknowledged
 }
 
 // directorPause is how long a director waits before it tries again.
 const directorPause = 100 * time.Millisecond
 
-// keepDirectors starts a director for every other broker of the image. It stops those of brokers that are gone, and of an
-// earlier controller epoch. With mu held.
+// keepDirectors starts a director for every other broker in the image. It stops directors whose broker is gone, or that
+// belong to an earlier controller epoch. The caller must hold mu.
 func (s *Store) keepDirectors() {
 	image := s.Image()
 	for id, d := range s.directors {
@@ -63,7 +63,7 @@ func (s *Store) wakeDirectors() {
 	}
 }
 
-// run sends until ctx ends or another controller has followed.
+// run sends changes until ctx ends or another controller has taken over.
 func (d *director) run(ctx context.Context) {
 	sent := metadata.EmptyImage()
 	var conn Conn
@@ -91,7 +91,7 @@ func (d *director) run(ctx context.Context) {
 		if err == nil {
 			delta := metadata.Diff(sent, image)
 			if sent.Version() == 0 {
-				delta.TopicsDeleted = pending // a broker that has just started has read them from ZooKeeper
+				delta.TopicsDeleted = pending // a broker that has just started has read these topics from ZooKeeper
 			}
 			err = d.send(ctx, conn, delta, deletions)
 		}
@@ -115,7 +115,8 @@ func (d *director) run(ctx context.Context) {
 	}
 }
 
-// send sends a change to the broker. A broker that is new hears of the other brokers before it has to follow them.
+// send sends a change to the broker. The first time, UpdateMetadata goes before LeaderAndIsr, so that the broker knows the
+// other brokers before it has to follow them.
 func (d *director) send(ctx context.Context, conn Conn, delta *metadata.Delta, deletions []*metadata.Topic) error {
 	commands := delta.ReplicaCommands(d.broker.ID)
 	requests := []kmsg.Request{leaderAndISRRequest(delta.After, d.broker.Epoch, commands), updateMetadataRequest(delta, d.broker.Epoch),
@@ -138,7 +139,7 @@ func (d *director) send(ctx context.Context, conn Conn, delta *metadata.Delta, d
 		case *kmsg.LeaderAndISRResponse:
 			code = answer.ErrorCode
 			if err := d.store.noteFailedReplicas(d.broker, answer); err != nil {
-				return err // the broker is asked again
+				return err // the requests will be sent again
 			}
 		case *kmsg.UpdateMetadataResponse:
 			code = answer.ErrorCode
@@ -229,7 +230,7 @@ func updateMetadataRequest(delta *metadata.Delta, brokerEpoch int64) kmsg.Reques
 // deleted topics. It is nil if there are none.
 func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []metadata.ReplicaCommand, deletions []*metadata.Topic) kmsg.Request {
 	r := kmsg.NewPtrStopReplicaRequest()
-	// kmsg has two fields of version 4 in the wrong order.
+	// Use version 3, because kmsg encodes two fields of version 4 in the wrong order.
 	r.Version, r.ControllerID, r.ControllerEpoch, r.BrokerEpoch = 3, image.ControllerID(), image.ControllerEpoch(), brokerEpoch
 	stop := func(topic string, partition, leaderEpoch int32) {
 		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != topic {
@@ -254,7 +255,8 @@ func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []met
 	return r
 }
 
-// undelivered returns the newest image, the deleted topics whose replicas a broker may still have, and all deleted topics that ZooKeeper has.
+// undelivered returns the newest image, the deleted topics of which the broker may still have replicas, and all deleted
+// topics whose znodes still exist.
 func (s *Store) undelivered(broker int32) (image *metadata.Image, topics, pending []*metadata.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,7 +269,7 @@ func (s *Store) undelivered(broker int32) (image *metadata.Image, topics, pendin
 	return s.Image(), topics, pending
 }
 
-// delivered notes that a broker has taken over an image, and has deleted its replicas of some topics.
+// delivered records that a broker has acknowledged an image and has deleted its replicas of the given topics.
 func (s *Store) delivered(broker int32, version int64, topics []*metadata.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -312,10 +314,10 @@ func (s *Store) noteFailedReplicas(broker *metadata.Broker, answer *kmsg.LeaderA
 	})
 }
 
-// deliveryPatience bounds the wait of a command for the other brokers to serve what it has changed.
+// deliveryPatience is the longest time that a command waits for the other brokers to serve its changes.
 const deliveryPatience = 500 * time.Millisecond
 
-// awaitDelivery waits until all other brokers serve the present image, but not for long.
+// awaitDelivery waits until all other brokers serve the current image, for at most deliveryPatience.
 func (s *Store) awaitDelivery(ctx context.Context) {
 	timeout := time.NewTimer(deliveryPatience)
 	defer timeout.Stop()

@@ -13,8 +13,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// settleController finds out which broker is the controller. If there is none, this broker becomes the controller, unless
-// another one should. In a new session it reads all metadata. With mu held.
+// settleController finds out which broker is the controller. If there is none, this broker becomes the controller, unless an
+// Apache Kafka broker is registered, or other brokers are registered and this one is not yet. In a new session it also reads
+// all metadata. The caller must hold mu.
 func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 	data, _, err := s.session.get(migrationPath)
 	if err != nil {
@@ -26,7 +27,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 			return err
 		}
 	}
-	if migration.ControllerID >= 0 { // below 0 no KRaft controller has taken the cluster over
+	if migration.ControllerID >= 0 { // negative until a KRaft controller takes over the cluster
 		return fmt.Errorf("the metadata of this cluster has been migrated to KRaft, or is being migrated; if that was given up, remove the znode %s", migrationPath)
 	}
 	patience, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
@@ -65,13 +66,14 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 		if node.BrokerID != s.opts.NodeID {
 			return s.beginFollowing(node.BrokerID, isNewSession)
 		}
-		if stat.EphemeralOwner == s.session.conn.SessionID() || s.isLastSession(stat) { // the answer to the election was lost, or the session has expired
+		// The znode is ours: either the response to the election was lost, or our previous session has expired.
+		if stat.EphemeralOwner == s.session.conn.SessionID() || s.isLastSession(stat) {
 			if err := s.resign(); err != nil {
 				return err
 			}
 			continue
 		}
-		// The znode is of an earlier process of this broker. It goes when that process's session has expired.
+		// The znode belongs to an earlier process of this broker. It disappears when that process's session expires.
 		select {
 		case <-patience.Done():
 			return errors.New("an earlier process of this broker is still the controller in ZooKeeper")
@@ -90,7 +92,8 @@ func (s *Store) stand() (epoch int32, err error) {
 	if err != nil {
 		return 0, err
 	}
-	epoch = max(before, s.Image().ControllerEpoch()) + 1 // the znode may have been removed, and brokers follow no earlier controller
+	// The znode may have been deleted. The epoch must still increase, because brokers ignore a controller with a lower one.
+	epoch = max(before, s.Image().ControllerEpoch()) + 1
 	node := encode(&controllerNode{Version: 2, BrokerID: s.opts.NodeID, Timestamp: strconv.FormatInt(time.Now().UnixMilli(), 10), KRaftEpoch: -1})
 	responses, err := s.session.multi(
 		&zk.CreateRequest{Path: controllerPath, Data: node, Acl: s.aclFor(controllerPath), Flags: zk.FlagEphemeral},
@@ -108,7 +111,7 @@ func (s *Store) controllerEpoch() (epoch, version int32, err error) {
 	if err != nil || stat == nil {
 		return 0, -1, err
 	}
-	n, _ := strconv.ParseInt(string(data), 10, 32) // empty: just made
+	n, _ := strconv.ParseInt(string(data), 10, 32) // the znode is empty if it was just created
 	return int32(n), stat.Version, nil
 }
 
@@ -122,8 +125,8 @@ func (s *Store) resign() error {
 	return err
 }
 
-// beginReign begins this broker's time as the controller: it brings the image in line with ZooKeeper, and completes what
-// the controller before has left unfinished. With mu held.
+// beginReign makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous
+// controller left unfinished. The caller must hold mu.
 func (s *Store) beginReign(epoch int32) error {
 	s.logger.Info("This broker is the controller", "controllerEpoch", epoch)
 	if err := s.takeOver(s.opts.NodeID, epoch); err != nil {
@@ -201,15 +204,15 @@ func (s *Store) takeOver(controller, epoch int32) error {
 			records = append(records, &metadata.RemoveBrokerRecord{ID: b.ID, Epoch: b.Epoch})
 		}
 	}
-	changed, err := r.known() // topics that the image has may have changed without a notice
+	changed, err := r.known() // topics already in the image may have changed without a notification
 	if err != nil {
 		return err
 	}
 	return s.apply(append(records, changed...))
 }
 
-// foreignBroker returns the id of a broker that is not a Barnabas, -1 if there is none. If there is one, a broker of
-// Apache Kafka has to be the controller.
+// foreignBroker returns the id of a broker that does not run Barnabas, or -1 if there is none. While such a broker exists,
+// an Apache Kafka broker has to be the controller.
 func (s *Store) foreignBroker(all map[int32]registered) int32 {
 	for id, b := range all {
 		if !b.isOurs && id != s.opts.NodeID {

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// failedDirsPath is where brokers report to the controller that a data directory has failed, or a single log. The
-// controller then sends them again what they lead and follow, and they answer which replicas they cannot serve.
+// failedDirsPath is where a broker reports to the controller that a data directory or a single log has failed. The
+// controller then resends LeaderAndIsr, and the broker's response lists the replicas that it cannot serve.
 const failedDirsPath = "/log_dir_event_notification"
 
 type failedDirNode struct {
@@ -23,14 +23,14 @@ type failedDirNode struct {
 	Event   int   `json:"event"`
 }
 
-// tellFailures notifies the controller if more directories or replicas of this broker have failed than it knows of, or if
-// replicas are back in service. A controller of Apache Kafka elects no replica that could not be served when it last
-// asked.
+// tellFailures notifies the controller if this broker has failed directories or replicas that were not reported yet, or if
+// replicas are back in service. The latter matters because an Apache Kafka controller does not elect a replica that was
+// offline when it last checked.
 func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	count, told := int32(len(h.OfflineDirs)), s.toldReplicas.Load()
 	isNew := func(tp protocol.TopicPartition) bool { return told == nil || !slices.Contains(*told, tp) }
 	if count <= s.toldDirs.Load() && !slices.ContainsFunc(h.FailedReplicas, isNew) && h.RecoveredReplicas <= s.toldRecoveries.Load() {
-		s.toldReplicas.Store(&h.FailedReplicas) // one that is in sync again, and fails again, is new
+		s.toldReplicas.Store(&h.FailedReplicas) // forget recovered replicas, so that a second failure is reported
 		return nil
 	}
 	path := failedDirsPath + "/log_dir_event_"
@@ -56,7 +56,7 @@ func (s *Store) followFailedDirs() error {
 		if failed == nil && json.Unmarshal(data, &node) == nil {
 			if d := s.directors[node.Broker]; d != nil {
 				d.cancel()
-				delete(s.directors, node.Broker) // the next one begins with everything
+				delete(s.directors, node.Broker) // the new director sends the full state
 			} else if node.Broker == s.opts.NodeID {
 				failed = s.leaveFailedLogs()
 			}

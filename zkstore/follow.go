@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// follow takes over the changes of other programs, balances leaders, and begins a new session when one has ended. It runs
-// until the store closes.
+// follow applies changes that other programs make in ZooKeeper, balances leaders, and starts a new session when the current
+// one has ended. It runs until the store closes.
 func (s *Store) follow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -60,11 +60,11 @@ func (s *Store) follow() {
 	}
 }
 
-// renewSession begins a session after the last has expired, as soon as ZooKeeper is there again.
+// renewSession starts a new session after the previous one has expired. It retries until ZooKeeper is reachable.
 func (s *Store) renewSession(ctx context.Context) {
 	select {
 	case <-s.closing:
-		return // that is what has ended the session
+		return // Close ended the session
 	default:
 	}
 	s.logger.Warn("The ZooKeeper session has expired")
@@ -75,7 +75,7 @@ func (s *Store) renewSession(ctx context.Context) {
 		if id := s.session.conn.SessionID(); id != 0 {
 			s.lastSession = id
 		}
-		s.brokerEpoch = math.MaxInt64 // nothing that was meant for the old registration counts
+		s.brokerEpoch = math.MaxInt64 // refuse all requests that were meant for the old registration
 		err := s.beginSession(ctx)
 		s.mu.Unlock()
 		if err == nil {
@@ -90,8 +90,8 @@ func (s *Store) renewSession(ctx context.Context) {
 	}
 }
 
-// refresh reads the znodes again that have changed. This broker's own writes are among them, and change nothing. If
-// another broker is the controller, it sends the changes of brokers and most of those of topics.
+// refresh rereads the znodes that have changed. These include this broker's own writes, for which rereading has no effect.
+// If another broker is the controller, broker changes and most topic changes come in its requests instead.
 func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error {
 	if _, ok := changed[controllerPath]; ok {
 		if err := s.settleController(ctx, false); err != nil {
@@ -113,7 +113,8 @@ func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error 
 			take(s.changes(r, path))
 		case path == topicsPath && leads:
 			take(r.topics())
-		case path == topicsPath: // the controller sends new topics, but reports deletions only to brokers that were there
+		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
+		case path == topicsPath:
 			take(r.goneTopics())
 		case isTopic && !strings.Contains(topic, "/") && leads:
 			take(r.topic(topic))
@@ -132,7 +133,7 @@ func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error 
 		failed = errors.Join(failed, s.finishDeletions())
 	}
 	if _, ok := changed[configChangesPath]; ok {
-		failed = errors.Join(failed, s.electUnclean()) // it may be allowed now
+		failed = errors.Join(failed, s.electUnclean()) // the changed configuration may allow unclean elections
 	}
 	if _, ok := changed[failedDirsPath]; ok {
 		failed = errors.Join(failed, s.followFailedDirs())
@@ -200,8 +201,8 @@ func (s *Store) followBrokers(ctx context.Context) error {
 	return nil
 }
 
-// bringOnline gives a leader to partitions that have never had one: those of topics that
-// another program has made, which writes assignments only.
+// bringOnline gives a leader to partitions that have never had one. They belong to topics that another program created,
+// because such a program writes only the assignment.
 func (s *Store) bringOnline() error {
 	return s.changeAsController(func(_ *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		var records []metadata.Record
@@ -220,7 +221,7 @@ func (s *Store) bringOnline() error {
 	})
 }
 
-// changes reads what the new notifications in dir name.
+// changes reads the znodes that the new notifications in dir refer to.
 func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
 	names, err := s.session.children(dir)
 	if err != nil {
@@ -263,7 +264,7 @@ func (s *Store) purge(dir string, names []string) error {
 			return err
 		}
 		if stat == nil || time.Since(time.UnixMilli(stat.Ctime)) < notificationAge {
-			return nil // they are sorted by age
+			return nil // the names are sorted, so the remaining ones are newer
 		}
 		if _, err := s.session.multi(&zk.DeleteRequest{Path: dir + "/" + name, Version: -1}); err != nil && !errors.Is(err, zk.ErrNoNode) {
 			return err
@@ -272,7 +273,7 @@ func (s *Store) purge(dir string, names []string) error {
 	return nil
 }
 
-// skipChanges notes that the present notifications need not be handled: everything that they name is about to be read.
+// skipChanges marks all existing notifications as handled, because the caller is about to read everything anyway.
 func (s *Store) skipChanges(dir string) error {
 	names, err := s.session.children(dir)
 	s.lastChange[dir] = -1
@@ -290,7 +291,7 @@ func sequenceOf(name string) int {
 	return n
 }
 
-// changed reads what a notification names.
+// changed reads the znode that a notification refers to.
 func (r *reader) changed(dir string, data []byte) ([]metadata.Record, error) {
 	switch dir {
 	case configChangesPath:

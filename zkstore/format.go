@@ -33,7 +33,8 @@ type (
 		Host      *string           `json:"host"`
 		Version   int               `json:"version"`
 		Timestamp string            `json:"timestamp"`
-		Program   string            `json:"program,omitempty"` // ours alone; Apache Kafka ignores what it does not know
+		// Program is written only by Barnabas. Apache Kafka ignores unknown fields.
+		Program string `json:"program,omitempty"`
 	}
 	controllerNode struct {
 		Version    int    `json:"version"`
@@ -103,7 +104,7 @@ type (
 	}
 )
 
-// program marks the znode of a broker that is a Barnabas.
+// program is the value that identifies a Barnabas broker in its znode.
 const program = "barnabas"
 
 // encode returns the text of a znode. It cannot fail for the types above.
@@ -253,7 +254,7 @@ func aclID(a *metadata.ACL) (id protocol.UUID) {
 	return id
 }
 
-// scramText is a credential as the config map of a user has it.
+// scramText formats a credential as it is stored in a user's config map.
 func scramText(c *metadata.ScramCredential) string {
 	b64 := base64.StdEncoding.EncodeToString
 	return fmt.Sprintf("salt=%s,stored_key=%s,server_key=%s,iterations=%d", b64(c.Salt), b64(c.StoredKey), b64(c.ServerKey), c.Iterations)

@@ -26,7 +26,7 @@ type Metadata struct {
 // RegisteredBroker is a broker that has a session with ZooKeeper.
 type RegisteredBroker struct {
 	*metadata.Broker
-	IsOurs bool // a Barnabas
+	IsOurs bool // the broker runs Barnabas
 }
 
 // ReadMetadata reads all that a cluster keeps in ZooKeeper, and changes nothing there. Passwords of all brokers are decoded by opts.Passwords.
@@ -133,8 +133,8 @@ func (m *Metadata) readState(r *reader) error {
 	return nil
 }
 
-// OfflineRecords returns the metadata of a cluster whose brokers have all stopped, for another store to begin with. No
-// partition has a leader, and the next one leads in a higher epoch than any before.
+// OfflineRecords returns the metadata of a cluster whose brokers have all stopped, as initial records for another store. No
+// partition has a leader, and the epochs are raised so that the next leader has a higher epoch than any before.
 func (m *Metadata) OfflineRecords() []metadata.Record {
 	var records []metadata.Record
 	for record := range m.Image.Records() {

@@ -26,8 +26,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// PasswordEncoder encrypts the passwords among the settings of a broker, in the format that Apache Kafka has in
-// ZooKeeper. Without a secret no password can be read or written.
+// PasswordEncoder encrypts the passwords among the settings of a broker, in the format that Apache Kafka uses in ZooKeeper.
+// Without a secret no password can be read or written. In the field comments, the default follows the semicolon.
 type PasswordEncoder struct {
 	Secret     string // password.encoder.secret
 	OldSecret  string // password.encoder.old.secret: passwords that use it are encrypted anew at the start
@@ -179,7 +179,7 @@ func decodePassword(secret, text string) (string, error) {
 	default:
 		return "", fmt.Errorf("the cipher %q is not supported", algorithm)
 	}
-	// With CBC nothing but the padding and the text itself shows that the secret is another one.
+	// CBC is not authenticated, so a wrong secret shows only as bad padding or invalid text.
 	if !utf8.Valid(password) || len(utf16.Encode([]rune(string(password)))) != length {
 		return "", errOtherPassword
 	}
@@ -280,7 +280,7 @@ func (s *Store) renewPasswords() error {
 			}
 			password, err := decodePassword(e.OldSecret, text)
 			if err != nil {
-				continue // it has the new secret
+				continue // already encrypted with the new secret
 			}
 			if node.Config[key], err = e.encode(password); err != nil {
 				return fmt.Errorf("encrypt %s, which has the old secret: %w", key, err)
@@ -294,7 +294,7 @@ func (s *Store) renewPasswords() error {
 		_, err = s.session.multi(&zk.SetDataRequest{Path: path, Data: encode(&node), Version: stat.Version},
 			&zk.CreateRequest{Path: change, Data: encode(&changeNode{Version: 2, EntityPath: s.ownSettings()}), Acl: s.aclFor(change), Flags: zk.FlagSequence})
 		switch {
-		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown): // look again
+		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown): // read the znode again and retry
 		case err != nil:
 			return err
 		default:

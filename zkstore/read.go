@@ -22,18 +22,19 @@ type reader struct {
 	session   *session
 	image     *metadata.Image
 	isDeleted func(topic string) bool // reports whether a topic is being deleted
-	// giveID writes the id of a topic that has none, as tools of Kafka 2.7 and older leave them. Only the controller has it.
+	// giveID assigns an id to a topic that has none, as created by tools of Kafka 2.7 and older. It is nil except on the
+	// controller.
 	giveID func(path string, node *topicNode, version int32, known *metadata.Topic) (protocol.UUID, error)
-	// prepare makes a topic ready for its first leaders. Only the controller has it.
+	// prepare makes a topic ready for its first leaders. It is nil except on the controller.
 	prepare func(path string) error
-	// unclear is called for each topic that cannot be understood or prepared. The image keeps such a topic as it is. If
-	// unclear is nil, the topic is an error.
+	// unclear is called for each topic whose znodes cannot be parsed or prepared. The image keeps such a topic unchanged. If
+	// the function is nil, reading the topic fails instead.
 	unclear func(error)
 	// readable decodes the passwords among the settings of a broker.
 	readable func(path string, config map[string]string) map[string]string
 }
 
-// maxReads bounds the znodes that are asked for at the same time.
+// maxReads limits the number of concurrent znode reads.
 const maxReads = 128
 
 // parallel calls f for every number below n, many at a time.
@@ -79,7 +80,7 @@ func (r *reader) known() ([]metadata.Record, error) {
 	return each(names, r.topic)
 }
 
-// everything reads all znodes that the image is made of, but brokers and controller.
+// everything reads all znodes that make up the image, except those of the brokers and the controller.
 func (r *reader) everything() ([]metadata.Record, error) {
 	return inTurn(r.topics, r.settings, r.producerIDs)
 }
@@ -151,8 +152,8 @@ func (r *reader) topic(name string) ([]metadata.Record, error) {
 	return records, err
 }
 
-// refusedBy returns err as an error of this znode alone, if ZooKeeper does not let this broker write there. Otherwise one
-// protected topic would make a decision on several topics fail.
+// refusedBy turns a ZooKeeper authorization error into an unclearError, which affects only this znode. Otherwise one
+// write-protected topic would make a decision on several topics fail.
 func refusedBy(path string, err error) error {
 	if errors.Is(err, zk.ErrNoAuth) {
 		return &unclearError{path, err}
@@ -216,7 +217,8 @@ func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
 		records = append(records, &metadata.RemoveTopicRecord{ID: known.ID})
 	}
 	records = append(records, &metadata.TopicRecord{Name: name, ID: id}, &metadata.PartitionsRecord{TopicID: id, Partitions: partitions})
-	r = &reader{session: r.session, image: metadata.EmptyImage(), isDeleted: r.isDeleted, readable: r.readable} // removal took the settings along
+	// Removing the topic also removes its settings, so compare them with an empty image to get all of them back.
+	r = &reader{session: r.session, image: metadata.EmptyImage(), isDeleted: r.isDeleted, readable: r.readable}
 	config, err := r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	return append(records, config...), err
 }
@@ -253,7 +255,7 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 // configs reads the settings of brokers, and quotas and credentials. Those of topics are read
 // with the topic.
 func (r *reader) configs() ([]metadata.Record, error) {
-	gone := map[metadata.QuotaEntity]struct{}{} // what the image has and no znode
+	gone := map[metadata.QuotaEntity]struct{}{} // entities that are in the image but have no znode
 	for e := range r.image.AllQuotas() {
 		gone[e] = struct{}{}
 	}
@@ -291,7 +293,7 @@ func (r *reader) configs() ([]metadata.Record, error) {
 	return each(paths, r.entity)
 }
 
-// entity reads the config map of an entity path, as notifications name it.
+// entity reads the config map of an entity, given its path as it appears in notifications.
 func (r *reader) entity(path string) ([]metadata.Record, error) {
 	kind, name, _ := strings.Cut(path, "/")
 	switch kind {
@@ -345,8 +347,7 @@ func (r *reader) config(resource metadata.ConfigResource) ([]metadata.Record, er
 	return records, nil
 }
 
-// quotas reads the quotas of an entity and, if it is a user, the SCRAM credentials that stand
-// in the same map.
+// quotas reads the quotas of an entity and, if it is a user, the SCRAM credentials that are stored in the same map.
 func (r *reader) quotas(entity metadata.QuotaEntity, path string) ([]metadata.Record, error) {
 	now, err := r.configMap(path)
 	if err != nil {
@@ -433,7 +434,7 @@ func (r *reader) resourceACLs(resource aclResource) ([]metadata.Record, error) {
 	return r.changedACLs(resource, known)
 }
 
-// changedACLs reads the ACLs of a resource. known are those that the image has.
+// changedACLs reads the ACLs of a resource and compares them with known, the resource's ACLs in the image.
 func (r *reader) changedACLs(resource aclResource, known []*metadata.ACL) ([]metadata.Record, error) {
 	data, _, err := r.session.get(resource.path())
 	if err != nil {
@@ -523,11 +524,11 @@ func blockEnd(data []byte) (int64, error) {
 	return end, nil
 }
 
-// registered is a broker as its znode has it.
+// registered is a broker as described by its znode.
 type registered struct {
 	*metadata.Broker
-	isOurs  bool  // a Barnabas
-	session int64 // that the znode belongs to
+	isOurs  bool  // the broker runs Barnabas
+	session int64 // the session that owns the znode
 }
 
 // brokers reads the registered brokers.

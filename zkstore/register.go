@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// RegisterBroker implements metadata.Store. The broker is registered for as long as the
-// ZooKeeper session lasts, and again in the next.
+// RegisterBroker implements metadata.Store. The registration lasts as long as the ZooKeeper session, and the store renews it
+// in each new session.
 func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistration) (int64, error) {
 	if ctx.Err() != nil {
 		return 0, protocol.ErrRequestTimedOut
@@ -67,14 +67,15 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 		return records, err
 	})
 	if err != nil {
-		s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1}) // else it counts as registered
+		// Delete the znode, or the broker would appear to be registered.
+		s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1})
 		return 0, err
 	}
 	return epoch, s.bringOnline()
 }
 
-// createBroker writes the znode of a broker and returns the id of the transaction that did, which
-// is the broker's epoch. A znode of an earlier process goes when its session has expired.
+// createBroker writes the znode of a broker and returns the id of the creating transaction, which is the broker's epoch. If
+// an earlier process left a znode, it may have to wait until that process's session expires.
 func (s *Store) createBroker(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
 	node := encode(brokerNodeOf(r, time.Now().UnixMilli()))

@@ -102,7 +102,7 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 	return resp
 }
 
-// handOverPatience bounds the wait until all others know that a broker leads nothing any more.
+// handOverPatience limits the wait until all other brokers know that a stopping broker no longer leads any partition.
 const handOverPatience = 5 * time.Second
 
 // controlledShutdown moves the leaderships of a broker that wants to stop to other brokers.
@@ -136,8 +136,9 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	}
 }
 
-// obey returns an error code if the request of a controller must be refused: it is of an earlier controller, or for an
-// earlier registration of this broker. It takes over a newer controller. With mu held.
+// obey returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
+// meant for an earlier registration of this broker. If it comes from a newer controller, obey records that controller in the
+// image. The caller must hold mu.
 func (s *Store) obey(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
 	switch known := s.Image().ControllerEpoch(); {
 	case brokerEpoch >= 0 && brokerEpoch < s.brokerEpoch:
@@ -148,7 +149,7 @@ func (s *Store) obey(controller, controllerEpoch int32, brokerEpoch int64, isKRa
 		return protocol.None
 	}
 	if controller != s.opts.NodeID {
-		s.leads.Store(false) // it has been elected after us
+		s.leads.Store(false) // the other broker was elected after this one
 	}
 	if err := s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: controllerEpoch}}); err != nil {
 		s.logger.Error("The controller cannot be followed", "err", err)
@@ -183,7 +184,7 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 		}
 	}
 	if code == protocol.None {
-		// Without the settings of its topic, a log would delete records by the defaults.
+		// Without its topic's settings, a log would apply the default retention and might delete records.
 		if err := s.readTopicConfigs(names); err != nil {
 			s.logger.Warn("The settings of topics cannot be read, and the controller is not followed", "err", err)
 			code = protocol.ErrUnknownServerError
@@ -273,8 +274,8 @@ func (s *Store) addUnknown(names []string, name string, id protocol.UUID) []stri
 	return append(names, name)
 }
 
-// readTopicConfigs reads the settings of topics that are new here, because there is no notification of the settings of a
-// new topic.
+// readTopicConfigs reads the settings of topics that are new to this broker. Creating a topic causes no config change
+// notification, so they would not be read otherwise.
 func (s *Store) readTopicConfigs(names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -329,7 +330,7 @@ const (
 	deletedTopicLeader int32 = -2
 )
 
-// updateMetadata takes over the live brokers and the states of partitions from the controller.
+// updateMetadata applies the live brokers and partition states that the controller sends.
 func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.UpdateMetadataResponse)
 	topics := r.TopicStates
@@ -359,7 +360,7 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 }
 
 func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, topics []kmsg.UpdateMetadataRequestTopicState) error {
-	// The request may name a topic as deleted and, created again, as present. Then only the new one counts.
+	// The request may list a topic twice: as deleted, and as created again. In that case only the new topic counts.
 	there := map[string]bool{}
 	for i := range topics {
 		there[topics[i].Topic] = there[topics[i].Topic] || !isDeletion(&topics[i])
@@ -389,9 +390,9 @@ func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, top
 	return nil
 }
 
-// liveBrokers returns the records that make the brokers of an image the ones that the controller names.
+// liveBrokers returns the records that make the brokers in an image match the controller's list.
 func (s *Store) liveBrokers(image *metadata.Image, live []kmsg.UpdateMetadataRequestLiveBroker) (records []metadata.Record) {
-	named := map[int32]bool{s.opts.NodeID: true} // this broker knows of itself
+	named := map[int32]bool{s.opts.NodeID: true} // this broker maintains its own entry
 	for _, b := range live {
 		named[b.ID] = true
 		now := metadata.Broker{ID: b.ID, Epoch: metadata.UnknownEpoch}
@@ -426,7 +427,7 @@ func isDeletion(t *kmsg.UpdateMetadataRequestTopicState) bool {
 	return slices.ContainsFunc(t.PartitionStates, func(p kmsg.UpdateMetadataRequestTopicPartition) bool { return p.Leader == deletedTopicLeader })
 }
 
-// takeTopic takes over the states of partitions of one topic.
+// takeTopic applies the partition states of one topic to the draft.
 func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.UpdateMetadataRequestTopicState) error {
 	known, id := image.Topic(t.Topic), protocol.UUID(t.TopicID)
 	if id.IsZero() {
@@ -450,7 +451,7 @@ func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.
 			count = max(count, int(p.Partition)+1)
 			continue
 		}
-		// Partitions before this one have never had a leader: only ZooKeeper has them.
+		// There is a gap: earlier partitions have never had a leader and exist only in ZooKeeper. Read the topic from there.
 		records, err := s.reader().topic(t.Topic)
 		for _, r := range records {
 			err = errors.Join(err, draft.Apply(r))

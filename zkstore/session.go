@@ -36,7 +36,7 @@ type session struct {
 	ended  chan struct{} // closed when the session has ended
 	lease  lease
 
-	attempts atomic.Int32 // to connect, since the last that succeeded
+	attempts atomic.Int32 // connection attempts since the last successful one
 
 	endOnce sync.Once
 
@@ -69,7 +69,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	}
 	s := &session{chroot: chroot, ended: make(chan struct{}), changed: map[string]struct{}{}, wake: make(chan struct{}, 1)}
 	ready, refused := make(chan struct{}), make(chan error, 1)
-	var failure atomic.Pointer[error] // of the last attempt
+	var failure atomic.Pointer[error] // error of the last connection attempt
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
 		zk.WithHostProvider(&hosts{}),
@@ -208,7 +208,8 @@ func (s *session) get(path string) (data []byte, stat *zk.Stat, err error) {
 	return data, stat, err
 }
 
-// sync makes the server catch up with the ensemble. It may not have the change yet of which the controller has told.
+// sync makes the server catch up with the ensemble. Otherwise it may not yet have a change that the controller has
+// announced.
 func (s *session) sync(path string) error {
 	return s.read(func() error {
 		_, err := s.conn.Sync(s.chroot + path)
@@ -216,7 +217,7 @@ func (s *session) sync(path string) error {
 	})
 }
 
-// await is get for a znode that may come: if it does not exist, its creation is watched.
+// await is like get, but if the znode does not exist, it watches for its creation.
 func (s *session) await(path string) (data []byte, stat *zk.Stat, err error) {
 	for {
 		there := false
@@ -308,14 +309,15 @@ func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) err
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrNoServer): // look again
+		// check again
+		case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrNoServer):
 		default:
 			return fmt.Errorf("create %s in ZooKeeper: %w", missing[0], err)
 		}
 	}
 }
 
-// missing returns those of paths that do not exist, in their order.
+// missing returns the paths that do not exist, in the order given.
 func (s *session) missing(paths []string) (missing []string, err error) {
 	is := make([]bool, len(paths))
 	errs := make([]error, len(paths))

@@ -23,31 +23,31 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a Store. Connect and NodeID are required.
+// Options configure a Store. Connect and NodeID are required. Defaults are given after the semicolon.
 type Options struct {
 	Connect        string             // zookeeper.connect
 	SessionTimeout time.Duration      // zookeeper.session.timeout.ms; 18 s
 	ConnectTimeout time.Duration      // zookeeper.connection.timeout.ms; SessionTimeout
 	TLS            func() *tls.Config // for a new connection to ZooKeeper; nil without TLS
-	SASL           sasl.Mechanism     // by which the broker logs in to ZooKeeper; nil without
+	SASL           sasl.Mechanism     // for logging in to ZooKeeper; nil means no login
 	SetACL         bool               // zookeeper.set.acl: only clients with this broker's credentials may write
-	// SessionFile keeps the id of the session for the next process with the same data directories, which must not run at the same
-	// time; "" keeps none.
+	// SessionFile is the file in which the session id is saved for the next process that uses the same data directories. The
+	// two processes must not run at the same time. If it is empty, the id is not saved.
 	SessionFile string
 	NodeID      int32
-	ClusterID   string // must be the cluster's; "" takes what is there, or a new one
+	ClusterID   string // the expected id; "" accepts any cluster, or generates an id for a new one
 	Controller  controller.Options
 	// A controller balances leaders every RebalanceInterval (leader.imbalance.check.interval.seconds; 300 s), unless
-	// NoRebalance is set (auto.leader.rebalance.enable=false). It does so for brokers for which others lead more than
-	// ImbalancePercentage of their partitions (leader.imbalance.per.broker.percentage).
+	// NoRebalance is set (auto.leader.rebalance.enable=false). A broker gets its leaderships back if other brokers lead more
+	// than ImbalancePercentage of its preferred partitions (leader.imbalance.per.broker.percentage).
 	RebalanceInterval   time.Duration
 	ImbalancePercentage int
 	NoRebalance         bool
 	NoTopicDeletion     bool            // delete.topic.enable=false: a controller does not delete what tools mark
-	Passwords           PasswordEncoder // of this broker's own passwords
-	// Dial connects to the inter-broker listener of another broker. Without it the store talks to none.
+	Passwords           PasswordEncoder // encrypts this broker's own passwords
+	// Dial connects to the inter-broker listener of another broker. If it is nil, the store contacts no other broker.
 	Dial   func(ctx context.Context, broker *metadata.Broker) (Conn, error)
-	Logger *slog.Logger // discards
+	Logger *slog.Logger // nil discards the output
 }
 
 // Conn carries requests to another broker, in the highest version that both serve.
@@ -72,18 +72,18 @@ type Store struct {
 	leads atomic.Bool
 	// current is the same as session, for goroutines that do not wait for mu.
 	current atomic.Pointer[session]
-	// replaced is true from the end of a session until the controller has sent what this broker leads since.
+	// replaced is true from the end of a session until the controller has sent this broker's current leaderships.
 	replaced atomic.Bool
-	// toldDirs is how many failed directories of this broker the controller knows of. toldReplicas are the replicas that
-	// it knows to have failed alone. toldRecoveries is how many replicas it knows to be back in service.
+	// toldDirs, toldReplicas and toldRecoveries record what has been reported to the controller: the number of failed
+	// directories, the replicas that failed individually, and the number of replicas that returned to service.
 	toldDirs       atomic.Int32
 	toldReplicas   atomic.Pointer[[]protocol.TopicPartition]
 	toldRecoveries atomic.Int64
 	// balancing fires when leaders are to be balanced.
 	balancing *time.Timer
 
-	// mu serializes changes, from the decision to the new image. It is held while ZooKeeper is asked. Reading the image
-	// needs no lock.
+	// mu serializes changes, from the decision to the publication of the new image. It is held during requests to ZooKeeper.
+	// Reading the image needs no lock.
 	mu           sync.Mutex
 	closed       bool
 	session      *session
@@ -95,11 +95,14 @@ type Store struct {
 	registered   int64                                                    // the highest epoch of a broker
 	carryOut     func(*metadata.Image, []metadata.ReplicaCommand) []error // nil before Direct
 	directors    map[int32]*director                                      // of the other brokers, while this one is the controller
-	progress     chan struct{}                                            // closed and replaced when a broker has taken something up
-	inOrder      bool                                                     // this controller has completed what the one before has left unfinished
-	deletions    map[string]*deletion                                     // of topics, by name
-	reassigning  int64                                                    // the version of the znode by which a tool has asked for reassignments, 0 if none has
-	lastChange   map[string]int                                           // number of the last notification that was handled, by its directory
+	// progress is closed and replaced when a broker acknowledges an image.
+	progress chan struct{}
+	// inOrder is true once this controller has completed what the previous one left unfinished.
+	inOrder   bool
+	deletions map[string]*deletion // of topics, by name
+	// reassigning is the Mzxid of the znode with a tool's reassignment request, or 0 if there is none.
+	reassigning int64
+	lastChange  map[string]int // number of the last notification that was handled, by its directory
 }
 
 // errNotController says that another controller has taken over.
@@ -141,8 +144,8 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 	return s.publisher.Subscribe(fn)
 }
 
-// Failed returns a channel that receives a fatal error. This store never sends one: it waits for ZooKeeper, however long
-// that is away.
+// Failed returns a channel that receives a fatal error. This store never sends one: it waits for ZooKeeper, however long the
+// outage lasts.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 // Close implements metadata.Store. It ends the session, which tells others that the broker is gone.
@@ -209,7 +212,8 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.renewPasswords(); err != nil {
 		return err
 	}
-	// A change that is made while everything is read gets a later notification than those that are there now.
+	// Skip the existing notifications before reading everything. A change made during the read gets a newer notification, so
+	// it is not missed.
 	for _, dir := range []string{configChangesPath, aclChangesPath, prefixedChangesPath, tokenChangesPath} {
 		if err := s.skipChanges(dir); err != nil {
 			return err
@@ -234,13 +238,15 @@ func (s *Store) reader() *reader {
 	if s.leads.Load() {
 		s.takeCare(r)
 	}
-	if s.registration != nil { // before that a missing topic must be an error: the broker would take its logs for strays
+	// Before registration an unreadable topic must be an error. If it were skipped, the broker would treat its logs as
+	// strays.
+	if s.registration != nil {
 		r.unclear = func(err error) { s.logger.Error("A topic is not taken up until somebody mends it", "err", err) }
 	}
 	return r
 }
 
-// takeCare lets a reader complete the znodes of topics, which only the controller may do.
+// takeCare lets a reader add missing ids and znodes to topics, which only the controller may do.
 func (s *Store) takeCare(r *reader) {
 	r.giveID = s.giveID
 	r.prepare = func(path string) error { return s.session.ensure(s.aclFor, path+"/partitions") }
@@ -304,7 +310,7 @@ func (s *Store) clusterID() (string, error) {
 	}
 }
 
-// apply makes a new image of records that agree with ZooKeeper already. With mu held.
+// apply publishes a new image for records that are already reflected in ZooKeeper. The caller must hold mu.
 func (s *Store) apply(records []metadata.Record) error {
 	if len(records) == 0 {
 		return nil
@@ -321,7 +327,7 @@ func (s *Store) apply(records []metadata.Record) error {
 	return nil
 }
 
-// publish makes image the current one. The replicas of this broker follow it first. With mu held.
+// publish makes image the current one, after applying the changes to this broker's replicas. The caller must hold mu.
 func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 	commands := delta.ReplicaCommands(s.opts.NodeID)
 	if s.leads.Load() {
@@ -348,13 +354,13 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		s.keepDirectors()
 	}
 	if s.reassigning != 0 && len(delta.Partitions)+len(delta.TopicsDeleted) > 0 {
-		s.session.noteChange(s.session.chroot + reassignPath) // they may be complete
+		s.session.noteChange(s.session.chroot + reassignPath) // the reassignments may be complete now
 	}
 	s.wakeDirectors()
 }
 
-// nextVersion is the version of the next image. It is not below the epoch of any broker, since a
-// broker has caught up when its image has the version of its own registration.
+// nextVersion returns the version of the next image. It is at least the epoch of every broker, because a broker counts as
+// caught up only when its image version has reached its epoch.
 func (s *Store) nextVersion() int64 { return max(s.Image().Version()+1, s.registered) }
 
 // change decides on the newest image, writes the result to ZooKeeper and publishes it. If ZooKeeper has changed since the
@@ -391,7 +397,7 @@ func (s *Store) change(decide decision) error {
 			return nil
 		case errors.Is(err, errNotController):
 			s.leads.Store(false)
-			s.session.noteChange(s.session.chroot + controllerPath) // find out which broker is, if any
+			s.session.noteChange(s.session.chroot + controllerPath) // find out which broker is the controller now, if any
 			return protocol.ErrNotController
 		case errors.As(err, &stale):
 			if err := s.apply(stale.records); err != nil {
@@ -443,8 +449,8 @@ func (s *Store) isLastSession(stat *zk.Stat) bool {
 	return stat != nil && stat.EphemeralOwner != 0 && stat.EphemeralOwner == s.lastSession
 }
 
-// MayBeReplaced reports whether other brokers may lead partitions that this broker believes to lead. That is possible
-// from when its ZooKeeper session may have ended until the controller has sent what it leads since.
+// MayBeReplaced reports whether other brokers may have taken over partitions that this broker believes it leads. That is
+// possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
 func (s *Store) MayBeReplaced() bool { return s.replaced.Load() || !s.current.Load().lease.isSure() }
 
 // command carries out commands for this broker's own replicas.
@@ -469,13 +475,13 @@ func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []erro
 // decision returns the records of a change.
 type decision func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
 
-// run carries out a command that only the controller may decide on. It returns when ctx ends, also without a result.
+// run carries out a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
 func (s *Store) run(ctx context.Context, decide decision) error {
 	return s.runAnywhere(ctx, s.byController(decide))
 }
 
-// runAndTell is run for changes that clients then expect on other brokers: it waits, for a bounded time, until these
-// serve them.
+// runAndTell is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
+// the other brokers serve them.
 func (s *Store) runAndTell(ctx context.Context, decide decision) error {
 	err := s.run(ctx, decide)
 	if err == nil {
@@ -502,8 +508,8 @@ func (s *Store) runAnywhere(ctx context.Context, decide decision) error {
 	return s.locked(ctx, func() error { return s.change(decide) })
 }
 
-// locked calls f with mu held. It returns when ctx ends, because the goroutine that holds mu may wait for ZooKeeper.
-// After an error f may still run.
+// locked calls f with mu held. It returns as soon as ctx ends, because the goroutine that holds mu may be blocked on
+// ZooKeeper. After a timeout, f may still be running.
 func (s *Store) locked(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut

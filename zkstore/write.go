@@ -23,7 +23,7 @@ const (
 type transaction struct {
 	store      *Store
 	operations []any
-	notify     []any // after all others, because a broker reads the change when it is notified
+	notify     []any // sent last, because a broker reads the change as soon as it is notified
 	err        error
 }
 
@@ -35,14 +35,14 @@ func (t *transaction) set(path string, data []byte, version int32) {
 	t.operations = append(t.operations, &zk.SetDataRequest{Path: path, Data: data, Version: version})
 }
 
-// staleError says that a znode has changed since the image was made. records bring the image in line.
+// staleError means that a znode has changed since the image was built. Its records bring the image up to date.
 type staleError struct{ records []metadata.Record }
 
 func (e *staleError) Error() string { return "ZooKeeper has changed meanwhile" }
 
-// put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data
-// removes it. read reads the znode anew: if it is not what the image says, the decision was based on an old image, and is
-// taken again.
+// put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
+// the znode. It first calls read to reread the znode. If the znode differs from the image, the decision was based on stale
+// data, and the transaction fails with a staleError so that the decision is made again.
 func (t *transaction) put(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
 	_, stat, err := t.store.session.get(path)
 	if err == nil {
@@ -79,9 +79,8 @@ func parent(path string) string {
 	return "/"
 }
 
-// write brings ZooKeeper in line with the image that delta leads to. A change that fits one
-// ZooKeeper transaction happens whole or not at all; a larger one in several, in an order that the next
-// start can complete.
+// write updates ZooKeeper to match delta.After. A change that fits in one ZooKeeper transaction is atomic. A larger one is
+// split into several transactions, ordered so that the next start can complete an interrupted change.
 func (s *Store) write(delta *metadata.Delta) error {
 	t := &transaction{store: s}
 	after := delta.After
@@ -115,7 +114,8 @@ func (s *Store) write(delta *metadata.Delta) error {
 		return err
 	}
 	return parallel(len(delta.TopicsCreated), func(i int) error {
-		_, _, err := s.session.get(topicsPath + "/" + delta.TopicsCreated[i].Name) // watches it: tools add partitions there
+		// Set a watch on the topic's znode, because tools add partitions by writing to it.
+		_, _, err := s.session.get(topicsPath + "/" + delta.TopicsCreated[i].Name)
 		return err
 	})
 }
@@ -149,7 +149,7 @@ func (t *transaction) partitions(delta *metadata.Delta, created map[string]bool)
 		state := encode(stateNodeOf(p.After, epoch))
 		if p.Before == nil && !created[p.Topic.Name] && !extended[p.Topic.Name] {
 			extended[p.Topic.Name] = true
-			assign(p.Topic) // first: bringOnline does what is left
+			assign(p.Topic) // write the assignment first: if the rest is interrupted, bringOnline completes it
 		}
 		switch {
 		case p.Before == nil:
@@ -214,8 +214,8 @@ func (t *transaction) configs(delta *metadata.Delta, isDone func(topic string) b
 	}
 }
 
-// mayRemove reports whether the znode of an entity without quotas and credentials may be removed. That of a user stays
-// while there are quotas for clients of the user; topics and brokers keep theirs.
+// mayRemove reports whether the znode of an entity without quotas and credentials may be removed. A user's znode stays while
+// there are quotas for clients of that user. The znodes of topics and brokers always stay.
 func (t *transaction) mayRemove(path string) bool {
 	if _, ok := quotaEntityOf(path); !ok {
 		return false
@@ -230,7 +230,7 @@ func quotaText(key string, value float64) string {
 	switch key {
 	case "producer_byte_rate", "consumer_byte_rate", "connection_creation_rate":
 		if value >= math.MaxInt64 {
-			return strconv.Itoa(math.MaxInt64) // as a float it is one more
+			return strconv.Itoa(math.MaxInt64) // the float is rounded up and would overflow an int64
 		}
 		return strconv.FormatFloat(value, 'f', 0, 64)
 	}
@@ -281,8 +281,8 @@ func (t *transaction) tokens(delta *metadata.Delta) {
 	}
 }
 
-// commit carries out what was collected, in transactions that a server takes. Those of a controller are
-// refused if another one has taken over.
+// commit carries out the collected operations, split into transactions small enough for the server. If this broker is the
+// controller, each transaction checks the controller epoch and fails if another controller has taken over.
 func (t *transaction) commit() error {
 	if t.err != nil {
 		return t.err
