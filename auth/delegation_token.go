@@ -17,15 +17,14 @@ const tokenCredentials = 10_000
 // NewDelegationTokenID returns a random id, made as Apache makes its ids.
 func NewDelegationTokenID() string { return protocol.NewUUID().String() }
 
-// TokenSecrets derives what proves a delegation token from its id and
-// delegation.token.secret.key, which all brokers share. It may be used by any number of
-// goroutines.
+// TokenSecrets derives the secrets of a delegation token from the token's id and delegation.token.secret.key, which all
+// brokers share. It may be used by any number of goroutines.
 type TokenSecrets struct {
 	key Secret
 
 	mu     sync.Mutex // never held while deriving
 	byID   map[tokenCredentialKey]*list.Element
-	recent *list.List // of tokenCredential, the latest used in front
+	recent *list.List // of tokenCredential, most recently used first
 }
 
 type tokenCredentialKey struct {
@@ -38,7 +37,7 @@ type tokenCredential struct {
 	credential ScramCredential
 }
 
-// NewTokenSecrets takes the secret key.
+// NewTokenSecrets returns a TokenSecrets for the given secret key.
 func NewTokenSecrets(key Secret) *TokenSecrets {
 	return &TokenSecrets{key: key, byID: make(map[tokenCredentialKey]*list.Element), recent: list.New()}
 }
@@ -53,9 +52,8 @@ func (t *TokenSecrets) HMAC(id string) []byte {
 // Matches reports, in constant time, whether mac is the HMAC of a token's id.
 func (t *TokenSecrets) Matches(id string, mac []byte) bool { return hmac.Equal(t.HMAC(id), mac) }
 
-// Credential returns the SCRAM credential of a token: that of the password base64(HMAC), at
-// 4,096 iterations. Deriving one takes about a millisecond, so the results of the last
-// 10,000 tokens are kept; ask only for ids that exist.
+// Credential returns the SCRAM credential of a token. The password is base64(HMAC), with 4,096 iterations. Deriving a
+// credential takes about a millisecond, so the last 10,000 results are cached. Call it only with ids that exist.
 func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
 	key := tokenCredentialKey{id, h}
 	if c := t.cached(key); c != nil {
@@ -101,8 +99,8 @@ func (t *TokenSecrets) Forget(id string) {
 	}
 }
 
-// DeriveScram makes the credential of a password. The password is taken as it is: Kafka's
-// clients do not prepare it (RFC 4013) either.
+// DeriveScram derives the credential of a password. The password is used as is: Kafka's clients do not apply SASLprep (RFC
+// 4013) either.
 func DeriveScram(h ScramHash, password string, salt []byte, iterations int32) ScramCredential {
 	return ScramFromSalted(h, SaltPassword(h, password, salt, iterations), salt, iterations)
 }
@@ -112,7 +110,7 @@ func DeriveScram(h ScramHash, password string, salt []byte, iterations int32) Sc
 func SaltPassword(h ScramHash, password string, salt []byte, iterations int32) []byte {
 	salted, err := pbkdf2.Key(h.new, password, salt, int(iterations), h.Size())
 	if err != nil {
-		panic("auth: " + err.Error()) // only for a length or a count that we do not ask for
+		panic("auth: " + err.Error()) // only for an invalid key length or iteration count, which we never pass
 	}
 	return salted
 }

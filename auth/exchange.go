@@ -19,9 +19,8 @@ type Peer struct {
 	Listener string
 	Address  netip.Addr
 	TLS      bool
-	// Aside runs work that takes long or blocks, so that the steps of other clients do not wait for it:
-	// the caller may run only a few steps at a time. nil runs the work directly, for callers without
-	// such a limit.
+	// Aside runs slow or blocking work so that it does not delay other clients. It is needed because the caller may limit
+	// how many authentication steps run at a time. If it is nil, the work runs directly.
 	Aside func(work func())
 	// Gone reports whether the connection has been closed. It may be nil.
 	Gone func() bool
@@ -39,7 +38,7 @@ func (p *Peer) doCostly(work func()) {
 type Identity struct {
 	Principal Principal
 	Mechanism string
-	// ExpiresAt is when the credential runs out, and with it the session; zero for never.
+	// ExpiresAt is when the credential, and with it the session, expires. Zero means never.
 	ExpiresAt time.Time
 	// TokenID is the id of the delegation token that was used, else "". Principal is then
 	// the token's owner.
@@ -54,14 +53,14 @@ func (i *Identity) TokenAuthenticated() bool { return i.TokenID != "" }
 type Mechanism interface {
 	// Name is the mechanism's name as SaslHandshake has it.
 	Name() string
-	// MaxTokenBytes is the size past which a token of a client fails unread.
+	// MaxTokenBytes is the size limit of a client's token. A larger token fails without being parsed.
 	MaxTokenBytes() int
 	// Start begins the exchange with one client.
 	Start(peer Peer) Exchange
 }
 
-// Exchange is the server's side of one SASL exchange. It ends with the first Step that
-// returns an identity or an error; nothing may be asked of it afterwards.
+// Exchange is the server's side of one SASL exchange. It ends with the first Step that returns an identity or an error, and
+// must not be used afterwards.
 type Exchange interface {
 	// Step takes the client's next token, and does not keep it. An error is always a
 	// *Failure.
@@ -70,10 +69,10 @@ type Exchange interface {
 
 // Step is an exchange's answer to one token.
 type Step struct {
-	// Token is to be sent. An empty token is still sent as an empty frame where tokens
-	// travel as bare frames (SaslHandshake v0), nil is not.
+	// Token is the token to send to the client. When tokens are sent as bare frames (SaslHandshake v0), an empty token is
+	// sent as an empty frame, and a nil token is not sent at all.
 	Token []byte
-	// Done is the outcome, and ends the exchange; nil asks for another token.
+	// Done is the authenticated identity, and ends the exchange. If it is nil, the exchange expects another token.
 	Done *Identity
 	// Refused is the reason if Token tells the client that it is refused. The exchange fails
 	// only with the client's next token, but the client may close the connection instead.

@@ -30,11 +30,11 @@ type GateOptions struct {
 	Mechanisms []Mechanism
 	// MaxReauth is connections.max.reauth.ms of a mechanism, 0 for no limit; nil is 0 for all.
 	MaxReauth func(mechanism string) time.Duration
-	// MaxReceiveBytes is sasl.server.max.receive.size; 512 KiB. Gates keep to tighter limits
-	// of their own where a mechanism needs less.
+	// MaxReceiveBytes is sasl.server.max.receive.size (default 512 KiB). A Gate applies a lower limit if the mechanism needs
+	// less.
 	MaxReceiveBytes int
-	// APIVersionsMax is the highest version of ApiVersions that is served. A higher one is
-	// answered with UNSUPPORTED_VERSION and does not count.
+	// APIVersionsMax is the highest supported version of ApiVersions. A higher version is answered with UNSUPPORTED_VERSION
+	// and does not count as the one ApiVersions request that is allowed before authentication.
 	APIVersionsMax int16
 	// Anonymous serves requests before authentication. The caller chooses the principal for
 	// them. Kafka does not have this.
@@ -74,7 +74,7 @@ const (
 	expectToken                       // a mechanism is chosen
 	expectWrongToken                  // re-authentication with another mechanism: its token fails
 	gateOpen                          // authenticated
-	gateClosed                        // failed; nothing more is looked at
+	gateClosed                        // failed; all further frames are refused
 )
 
 // Gate decides for each frame of a connection to a SASL listener whether it is a request that
@@ -95,9 +95,9 @@ type Gate struct {
 	mechanism Mechanism
 	exchange  Exchange
 
-	identity      *Identity // the one proved last. Invariant: not nil if state is gateOpen
+	identity      *Identity // the latest authenticated identity. Invariant: not nil if state is gateOpen
 	expires       bool
-	expiresAt     time.Time     // when expires
+	expiresAt     time.Time     // valid only if the field expires is true
 	delayed       time.Duration // see Delayed
 	lifetime      time.Duration // from the end of the authentication to expiresAt
 	reauthStarted time.Time     // of the last re-authentication; zero before any
@@ -109,8 +109,8 @@ func NewGate(options *GateOptions, peer Peer) *Gate {
 	return &Gate{options: options, peer: peer}
 }
 
-// Identity returns the identity that the client has proved, nil before that. It stays the same
-// during a re-authentication.
+// Identity returns the client's authenticated identity, or nil before authentication. It does not change while a
+// re-authentication is in progress.
 func (g *Gate) Identity() *Identity { return g.identity }
 
 // Open reports whether frames are requests: the connection is authenticated and is not
@@ -130,7 +130,7 @@ func (g *Gate) Serves() bool {
 	return g.options.Anonymous
 }
 
-// ExpiresAt returns when the session runs out; false for never.
+// ExpiresAt returns when the session expires, or false if it never does.
 func (g *Gate) ExpiresAt() (time.Time, bool) { return g.expiresAt, g.expires }
 
 // Delayed tells the gate for how long the broker itself has put off reading the next frame. If
@@ -156,8 +156,8 @@ func (g *Gate) MaxFrameBytes() int {
 	return g.options.maxReceive(handshakeMaxBytes)
 }
 
-// BadFrameSize is the verdict on a frame whose size is negative or above MaxFrameBytes. A
-// size of 0 is not bad while the gate is shut: GSSAPI has an empty token.
+// BadFrameSize returns the verdict for a frame whose size is negative or above MaxFrameBytes. A size of 0 is valid before
+// the gate opens, because GSSAPI uses an empty token.
 func (g *Gate) BadFrameSize(size int) Verdict {
 	return g.close(CloseDelayed, fmt.Errorf("frame of %d bytes before authentication", size))
 }
@@ -232,8 +232,8 @@ func (g *Gate) first(frame []byte) Verdict {
 	return g.close(CloseDelayed, fmt.Errorf("request with key %d before authentication", h.Key))
 }
 
-// rawGSSAPI handles a first frame that is not a request. Clients of Kafka 0.9 send a GSSAPI
-// token without a handshake, so it is taken for one.
+// rawGSSAPI handles a first frame that is not a request. Kafka 0.9 clients send a GSSAPI token without a handshake, so the
+// frame is treated as such a token.
 func (g *Gate) rawGSSAPI(frame []byte, err error) Verdict {
 	m := g.options.mechanism([]byte(MechanismGSSAPI))
 	if m == nil {
@@ -377,8 +377,7 @@ func (g *Gate) stepped(step Step) Verdict {
 	return v
 }
 
-// setLifetime bounds the session by connections.max.reauth.ms and by the credential's own
-// end, whichever comes first.
+// setLifetime limits the session to connections.max.reauth.ms or the credential's expiry, whichever comes first.
 func (g *Gate) setLifetime(now time.Time) {
 	g.expires, g.lifetime = false, 0
 	if g.options.MaxReauth != nil {
@@ -435,7 +434,7 @@ func (g *Gate) illegalState(h protocol.RequestHeader) Verdict {
 	return v
 }
 
-// apacheName is an API's name as Apache's messages have it, LIST_OFFSETS for ListOffsets.
+// apacheName returns an API's name as Apache Kafka spells it in messages, such as LIST_OFFSETS for ListOffsets.
 func apacheName(key int16) string {
 	var out []byte
 	for i, c := range []byte(protocol.APIName(key)) {

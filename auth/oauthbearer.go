@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// bearerMaxTokenBytes allows access tokens of 64 KiB and as much of extensions.
+// bearerMaxTokenBytes allows 64 KiB for the access token and another 64 KiB for extensions.
 const bearerMaxTokenBytes = 128 << 10
 
 // BearerToken is a valid access token.
@@ -30,7 +30,7 @@ type BearerValidator interface {
 // sees.
 type BearerError struct {
 	Status string // e.g. insufficient_scope; any other error is invalid_token
-	Scope  string // the scope that would do; may be empty
+	Scope  string // the scope that would be sufficient; may be empty
 	Reason error
 }
 
@@ -56,12 +56,12 @@ func (o *OAuthBearer) Start(Peer) Exchange { return &bearerExchange{validator: o
 
 type bearerExchange struct {
 	validator BearerValidator
-	refused   string // the JSON that told the client so; its next token ends the exchange
+	refused   string // the JSON error sent to the client, if any; the next token then ends the exchange
 	reason    error
 }
 
-// Step takes the client's message. If the token is refused, the client is told so in a
-// challenge, which it acknowledges by one byte 0x01; only then the exchange fails.
+// Step takes the client's message. If the token is refused, the client is told so in a challenge, which it acknowledges with
+// the single byte 0x01. Only then does the exchange fail.
 func (e *bearerExchange) Step(message []byte) (Step, error) {
 	if e.refused != "" {
 		return Step{}, &Failure{Message: e.refused, Reason: e.reason}
@@ -103,11 +103,11 @@ func (e *bearerExchange) refuse(reason error) Step {
 	return Step{Token: text, Refused: reason}
 }
 
-// bearerFirst is a client's message, ^A being the byte 0x01:
+// bearerFirst is a client's first message, where ^A is the byte 0x01:
 //
 //	n,[a=<authzid>],^A(<key>=<value>^A)*^A
 //
-// with auth=Bearer <token> among the keys and extensions in the others.
+// One of the pairs is auth=Bearer <token>; the others are extensions.
 type bearerFirst struct{ authzid, token string }
 
 func parseBearerFirst(message []byte) (bearerFirst, error) {
@@ -171,8 +171,7 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 	return f, nil
 }
 
-// bearerValue reports whether s may be the value of a key: visible ASCII and blanks, and
-// something.
+// bearerValue reports whether s is a valid value for a key: not empty, and only visible ASCII and white space.
 func bearerValue(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 0x20 || c > 0x7e) && c != '\t' && c != '\r' && c != '\n' {

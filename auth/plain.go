@@ -24,15 +24,15 @@ type PlainVerifier interface {
 type PlainUsers struct {
 	key     [sha256.Size]byte // so that digests of equal passwords differ between processes
 	digests map[string][sha256.Size]byte
-	nobody  [sha256.Size]byte // digest of no password, compared with if the user does not exist
+	nobody  [sha256.Size]byte // a random digest to compare with if the user does not exist
 
-	hashed  map[string]*hashedPassword // users of whose password the table has only a hash
-	costly  *hashedPassword            // of no user; see VerifyPlain. nil if no password is hashed
-	hashing *Turns                     // to compute a hash
+	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
+	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
+	hashing *Turns                     // limits concurrent hash computations
 }
 
-// NewPlainUsers reads the options of a PlainLoginModule: each user_<name> is the password
-// of a user. Others, such as username and password, are left alone.
+// NewPlainUsers reads the options of a PlainLoginModule: each user_<name> is the password of a user. Other options, such as
+// username and password, are ignored.
 func NewPlainUsers(options map[string]string) *PlainUsers {
 	u := &PlainUsers{digests: make(map[string][sha256.Size]byte)}
 	rand.Read(u.key[:])
@@ -73,8 +73,8 @@ func (u *PlainUsers) VerifyPlain(peer *Peer, user string, password []byte) (bool
 	if u.costly == nil {
 		return false, nil
 	}
-	// Compute a hash for nothing: if wrong passwords took less time here than for users with a hashed password, the time would
-	// tell which users exist.
+	// Compute a dummy hash. If a wrong password failed faster here than for a user with a hashed password, the timing would
+	// reveal which users exist.
 	_, err := u.verifyHashed(peer, u.costly, got, password)
 	return false, err
 }
@@ -131,6 +131,6 @@ func plainRefused(reason error) *Failure {
 	return &Failure{Message: "Authentication failed: Invalid username or password", Reason: reason}
 }
 
-// differentAuthorizationID is Kafka's sentence for a client that wants to act as another
-// than the user that it authenticated as.
+// differentAuthorizationID is Kafka's message for a client that asks to act as a user other than the one it authenticated
+// as.
 const differentAuthorizationID = "Authentication failed: Client requested an authorization id that is different from username"

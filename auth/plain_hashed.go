@@ -23,22 +23,22 @@ const (
 	hashedMinIterations = 10_000
 	hashedSaltBytes     = 16
 
-	// hashedMaxWaiting is how many logins of one origin may wait for a hash. Those at the end wait
-	// for about as long as a client has to authenticate.
+	// hashedMaxWaiting is how many logins from one origin may queue for a hash computation. The last in a full queue waits
+	// about as long as a client is given to authenticate.
 	hashedMaxWaiting = 100
 )
 
 var errTooManyHashes = errors.New("too many logins from this address wait for the hash of a password")
 
-// NewHashing returns what several tables of users share, so that together they do not take more than a
-// quarter of the processors to hash passwords of unauthenticated clients.
+// NewHashing returns a limiter for several user tables to share, so that together they use at most a quarter of the
+// processors to hash the passwords of unauthenticated clients.
 func NewHashing() *Turns { return NewTurns(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting) }
 
-// hashedPassword is a password of which only a hash is written down:
+// hashedPassword is a password that is stored only as a hash:
 //
 //	{pbkdf2-sha512}<iterations>$<salt in base64>$<hash in base64>
 //
-// or {pbkdf2-sha256}. Kafka knows nothing of the kind: there the whole text is the password.
+// The prefix may also be {pbkdf2-sha256}. Apache Kafka has no such feature and would use the whole text as the password.
 type hashedPassword struct {
 	newHash    func() hash.Hash
 	iterations int
@@ -64,8 +64,8 @@ func HashPlainPassword(password string, iterations int) (string, error) {
 	return fmt.Sprintf("{pbkdf2-sha512}%d$%s$%s", iterations, enc(salt), enc(sum)), nil
 }
 
-// ParsePlainUsers is NewPlainUsers for tables that may hold hashed passwords. No error
-// shows any part of a password. hashing is of [NewHashing].
+// ParsePlainUsers is like NewPlainUsers, but for tables that may hold hashed passwords. Its errors never contain any part of
+// a password. The argument hashing comes from [NewHashing].
 func ParsePlainUsers(options map[string]string, hashing *Turns) (*PlainUsers, error) {
 	u := NewPlainUsers(options)
 	u.hashing = hashing
@@ -112,8 +112,8 @@ func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword
 	return h, nil
 }
 
-// verifyHashed reports whether the password fits the hash. got is the digest of the password. To compute the hash
-// is slow, so it happens aside from other steps, and only a few at a time.
+// verifyHashed reports whether the password matches the hash. The argument got is the digest of the password. Hashing is
+// slow, so it runs through Peer.Aside, and only a few hashes are computed at a time.
 func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Size]byte, password []byte) (fits bool, err error) {
 	if h.remembers(&got) {
 		return true, nil

@@ -8,13 +8,12 @@ import (
 	"syscall"
 )
 
-// ReadFile reads a file that a setting names: a key store, a key table, the keys of an
-// issuer. Clients can change settings too, so whatever the path leads to, ReadFile does not
-// block and uses at most maxBytes of memory. It reads regular files only, and no more than the
-// size that they had when it opened them.
+// ReadFile reads a file whose path comes from a setting, such as a key store, a keytab or the keys of a token issuer.
+// Clients can change settings too, so ReadFile does not block and uses at most maxBytes of memory, whatever the path points
+// to. It reads only regular files, and only up to the size that the file had when it was opened.
 func ReadFile(path string, maxBytes int64) ([]byte, error) {
-	// Check the file before opening it, because to open some devices has an effect, and again
-	// after that, because the path may lead to another file by then.
+	// Check the file before opening it, because opening some devices has side effects. Check it again afterwards, because
+	// the path may point to another file by then.
 	info, err := os.Stat(path)
 	if err == nil {
 		err = readable(path, info, maxBytes)
@@ -36,7 +35,7 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	data := make([]byte, info.Size())
 	n, err := io.ReadFull(f, data)
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		err = nil // it has become shorter
+		err = nil // the file has shrunk
 	}
 	return data[:n], err
 }

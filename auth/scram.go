@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// scramMinIterations is Kafka's least; a stored credential with fewer is refused.
+	// scramMinIterations is Kafka's minimum; a stored credential with fewer iterations is refused.
 	scramMinIterations = 4096
 	// scramMaxTokenBytes is far above any message of a real client.
 	scramMaxTokenBytes = 4 << 10
-	// scramNonceBytes of randomness are in our half of the nonce.
+	// scramNonceBytes is the number of random bytes in the server's half of the nonce.
 	scramNonceBytes = 24
 )
 
@@ -80,24 +80,23 @@ type DelegationTokenLogin struct {
 	Credential ScramCredential
 }
 
-// ScramOptions make a Scram.
+// ScramOptions configure a Scram.
 type ScramOptions struct {
 	Hash ScramHash
-	// Credential finds a user's credential. It is called with unproved names.
+	// Credential looks up a user's credential. The name comes from a client that is not yet authenticated.
 	Credential func(user string) (ScramCredential, bool)
-	// Token finds a delegation token by its id; nil where tokens are not enabled. It is
-	// called with unproved ids.
+	// Token looks up a delegation token by its id, which comes from a client that is not yet authenticated. It is nil if
+	// tokens are not enabled.
 	Token func(id string) (DelegationTokenLogin, bool)
 	// Iterations returns the iteration count that the broker shows for users that do not exist.
 	// It should be that of most existing users. nil, or a lower count, stands for 4096.
 	Iterations func() int32
-	// Pepper is the secret from which the salts of users that do not exist are made. Such a salt
-	// must be the same at each attempt, so all brokers of a cluster should have the same Pepper.
-	// Empty: a random one.
+	// Pepper is the secret from which the salts of nonexistent users are derived. Such a salt must be the same in every
+	// attempt, so all brokers of a cluster should have the same Pepper. If it is empty, a random one is used.
 	Pepper Secret
-	// Rand is the source of nonces; crypto/rand.
+	// Rand is the source of nonces. The default is crypto/rand.
 	Rand io.Reader
-	// Now is time.Now; tokens that ran out are refused.
+	// Now is the clock for token expiry. The default is time.Now.
 	Now func() time.Time
 }
 
@@ -145,7 +144,7 @@ type scramExchange struct {
 	gs2Header   string
 	clientNonce string
 	nonce       string // both halves
-	authMessage []byte // client first bare "," server first ",": what came, byte by byte
+	authMessage []byte // client-first-bare "," server-first ",", exactly as they were sent
 }
 
 // Step takes the client's first, then its final message.
@@ -181,8 +180,7 @@ func (e *scramExchange) first(token []byte) (Step, error) {
 	return Step{Token: []byte(answer)}, nil
 }
 
-// lookUp finds the user's credential. If there is none, it makes one that looks the same and fits
-// no password.
+// lookUp finds the user's credential. If there is none, it substitutes a fake one that looks real but matches no password.
 func (e *scramExchange) lookUp(first scramFirst) {
 	o := &e.scram.options
 	e.identity = Identity{Mechanism: o.Hash.Mechanism()}
@@ -224,7 +222,7 @@ func (s *Scram) pretend(first scramFirst) ScramCredential {
 	fmt.Fprintf(mac, "%s\x00%t\x00%s", s.Name(), first.tokenAuth, first.user)
 	sum := mac.Sum(nil)
 	iterations := int32(scramMinIterations)
-	if s.options.Iterations != nil && !first.tokenAuth { // tokens have the least
+	if s.options.Iterations != nil && !first.tokenAuth { // tokens always use the minimum
 		iterations = max(iterations, s.options.Iterations())
 	}
 	size := s.options.Hash.Size()
@@ -233,18 +231,17 @@ func (s *Scram) pretend(first scramFirst) ScramCredential {
 	return ScramCredential{Salt: scramSalt(sum), StoredKey: keys[:size], ServerKey: keys[size:], Iterations: iterations}
 }
 
-// scramSaltRandom is how many bytes a salt is made of.
+// scramSaltRandom is the number of random bytes from which a salt is derived.
 const scramSaltRandom = 17
 
-// scramSalt makes a salt of random bytes, in the form that Apache's tools give theirs: 130
-// bits as a number of base 36.
+// scramSalt turns random bytes into a salt in the format of Apache Kafka's tools: a 130-bit number in base 36.
 func scramSalt(random []byte) []byte {
 	n := new(big.Int).SetBytes(random[:scramSaltRandom])
 	return n.Rsh(n, 8*scramSaltRandom-130).Append(nil, 36)
 }
 
-// NewScramSalt makes a salt that looks like those of Apache's tools and of users that do not
-// exist.
+// NewScramSalt returns a random salt. It has the same format as the salts from Apache Kafka's tools and the fake salts of
+// nonexistent users.
 func NewScramSalt() []byte {
 	random := make([]byte, scramSaltRandom)
 	rand.Read(random)
@@ -261,8 +258,8 @@ func (e *scramExchange) final(token []byte) (Step, error) {
 	if final.nonce != e.nonce && final.nonce != e.clientNonce+e.nonce {
 		return Step{}, &Failure{Reason: errors.New("the nonce is not the one that was agreed")}
 	}
-	// Some clients send the plain header although they named an authorization id, which has
-	// been checked. None of them has a channel to bind to.
+	// Some clients send the plain header "n,," here although their first message had an authorization id. That is safe to
+	// accept: the id has already been checked, and these clients use no channel binding.
 	if c := string(final.channelBinding); c != "n,," && c != e.gs2Header {
 		return Step{}, &Failure{Reason: errors.New("the channel binding is not the header that was sent")}
 	}
@@ -270,7 +267,8 @@ func (e *scramExchange) final(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: fmt.Errorf("a proof of %d bytes", len(final.proof))}
 	}
 	e.authMessage = append(e.authMessage, final.withoutProof...)
-	clientKey := macOf(h, e.credential.StoredKey, e.authMessage) // the client's signature, for now
+	// This is the client's signature. The XOR below turns it into the client key.
+	clientKey := macOf(h, e.credential.StoredKey, e.authMessage)
 	subtle.XORBytes(clientKey, clientKey, final.proof)
 	storedKey := digestOf(h, clientKey)
 	matches := subtle.ConstantTimeCompare(storedKey, e.credential.StoredKey) == 1
@@ -306,7 +304,7 @@ type scramFirst struct {
 	user      string
 	nonce     string
 	tokenAuth bool
-	bare      []byte // from n= on, as it came
+	bare      []byte // the message starting at n=, as received
 }
 
 func parseScramFirst(token []byte) (scramFirst, error) {
@@ -369,7 +367,7 @@ type scramFinal struct {
 	channelBinding []byte
 	nonce          string
 	proof          []byte
-	withoutProof   []byte // as it came
+	withoutProof   []byte // the message up to the proof, as received
 }
 
 func parseScramFinal(token []byte) (scramFinal, error) {
@@ -433,7 +431,7 @@ func unescapeSaslName(s string) (string, bool) {
 	}
 }
 
-// printable reports whether s is visible ASCII without commas, and something.
+// printable reports whether s is not empty and consists of visible ASCII other than commas.
 func printable(s string) bool {
 	for i := range len(s) {
 		if s[i] < 0x21 || s[i] > 0x7e || s[i] == ',' {
@@ -443,7 +441,7 @@ func printable(s string) bool {
 	return s != ""
 }
 
-// letters reports whether s is ASCII letters, and something.
+// letters reports whether s is not empty and consists of ASCII letters.
 func letters(s string) bool {
 	for i := range len(s) {
 		if c := s[i] | 0x20; c < 'a' || c > 'z' {

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// scramMaxIterations is Kafka's most for a credential that is made.
+// scramMaxIterations is Kafka's maximum for a new credential.
 const scramMaxIterations = 16384
 
-// ScramUser is a user to be, as an operator wrote it down.
+// ScramUser is a user to be created, as specified by an operator.
 type ScramUser struct {
 	Name       string
 	Hash       ScramHash
@@ -23,13 +23,13 @@ type ScramUser struct {
 // SaltedPassword returns the user's salted password, which is a secret.
 func (u *ScramUser) SaltedPassword() []byte { return []byte(u.salted.Reveal()) }
 
-// ParseScramUsers reads users in the form of kafka-storage.sh format --add-scram, each
+// ParseScramUsers reads users in the format of kafka-storage.sh format --add-scram:
 //
 //	SCRAM-SHA-256=[name=alice,password=alice-secret]
 //	SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]
 //
-// on a line of its own or behind a semicolon; lines that begin with # say nothing. Within
-// double quotes commas and semicolons are part of a value. No error shows a secret.
+// Users are separated by newlines or semicolons. Lines that begin with # are comments. Within double quotes, commas and
+// semicolons are part of the value. Errors never contain a secret.
 func ParseScramUsers(text string) ([]ScramUser, error) {
 	var users []ScramUser
 	seen := map[string]bool{}
@@ -132,7 +132,7 @@ func parseScramUser(entry string) (ScramUser, error) {
 	return u, nil
 }
 
-// splitOutsideQuotes splits at a byte that does not stand in double quotes.
+// splitOutsideQuotes splits text at each separator byte that is not inside double quotes.
 func splitOutsideQuotes(text string, at byte) (parts []string) {
 	quoted, begin := false, 0
 	for i := range len(text) {

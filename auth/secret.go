@@ -7,7 +7,7 @@ import (
 	"log/slog"
 )
 
-// redacted is what a Secret shows of itself.
+// redacted is printed in place of a Secret's value.
 const redacted = "[redacted]"
 
 // Secret is a password, a key or a token. Whatever prints it, in whatever manner, prints

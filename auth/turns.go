@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// NetworkOf returns the same address for all addresses that one client can use. Most machines with IPv6 have a /64
-// network of their own and can take any address in it. If a limit were kept for each address, such a machine could get
-// around it. Use NetworkOf for such limits only: other machines may be in the same network.
+// NetworkOf maps all addresses that one client can use to a single address. Most IPv6 hosts have a /64 network of their own
+// and can use any address in it, so they could evade a per-address limit. Use NetworkOf only for such limits, because other
+// machines may be in the same network.
 func NetworkOf(address netip.Addr) netip.Addr {
 	if address = address.Unmap(); address.Is4() {
 		return address
@@ -17,17 +17,17 @@ func NetworkOf(address netip.Addr) netip.Addr {
 	return network.Addr()
 }
 
-// Origin is where unauthenticated clients come from. Nothing else distinguishes them.
+// Origin is where an unauthenticated client connects from. Such clients cannot be told apart in any other way.
 type Origin struct {
 	Listener string
 	Address  netip.Addr
 }
 
-// Turns lets a few callers at a time work for unauthenticated clients. The origins that have
-// waiting callers take turns, so a flood from one address delays only the clients at that address,
-// and there only those of the same listener.
+// Turns is a fair semaphore that limits how many callers do work for unauthenticated clients at a time. A turn is one of its
+// slots. Origins with waiting callers are served round-robin, so a flood from one address delays only the clients with the
+// same address and listener.
 type Turns struct {
-	maxWaiting int // callers of one origin
+	maxWaiting int // limit on waiting callers per origin
 
 	mu      sync.Mutex
 	free    int
@@ -36,7 +36,7 @@ type Turns struct {
 	order   []Origin                   // the keys of waiting; the first is next
 }
 
-// NewTurns returns turns for so many callers at a time. Of each origin maxWaiting callers may wait.
+// NewTurns returns a Turns that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
 func NewTurns(callers, maxWaiting int) *Turns {
 	return &Turns{free: callers, maxWaiting: maxWaiting, waiting: map[Origin][]chan struct{}{}}
 }
@@ -57,7 +57,7 @@ func (t *Turns) enter(from Origin) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	turn := make(chan struct{})
-	if t.free > 0 { // so no caller waits
+	if t.free > 0 { // a free slot means that no caller is waiting
 		t.free--
 		t.taken++
 		close(turn)

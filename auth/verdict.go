@@ -17,7 +17,7 @@ const (
 	// ServeAPIVersions passes the frame to the ApiVersions handler, which needs no
 	// authenticated client.
 	ServeAPIVersions
-	// Serve takes the frame for a request of the Gate's present identity.
+	// Serve handles the frame as a request from the Gate's current identity.
 	Serve
 )
 
@@ -31,17 +31,17 @@ type Verdict struct {
 	// Answer is a whole frame with its size, for Reply and CloseDelayed. It may be nil with
 	// Reply: some tokens get no answer.
 	Answer []byte
-	// Authenticated is set by the frame that completed an authentication or a
-	// re-authentication; it is what Gate.Identity returns from now on. Answers go out in
-	// order, so nothing of the new identity can come before this verdict's Answer.
+	// Authenticated is set for the frame that completed an authentication or a re-authentication; it is what Gate.Identity
+	// returns from now on. Responses are sent in order, so no response for the new identity can precede this verdict's
+	// Answer.
 	Authenticated *Identity
 	// Previous is, after a re-authentication, the identity before it.
 	Previous *Identity
 	// Expired says that the connection is closed because its session ran out: Kafka's
 	// expired-connections-killed-count.
 	Expired bool
-	// Code is set, with Header, on a CloseDelayed without Answer after a request of another
-	// API: a caller that can build the response of that API may send it with this error.
+	// Code and Header are set on a CloseDelayed without Answer, when the client sent an unexpected request during
+	// authentication. A caller that can build a response for that API may send one with this error code.
 	Code   protocol.ErrorCode
 	Header protocol.RequestHeader
 	// Refused is the reason if Reply tells the client that it is refused. The exchange can

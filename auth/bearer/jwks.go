@@ -27,13 +27,13 @@ type KeySet struct{ keys []publicKey }
 
 type publicKey struct {
 	id        string
-	algorithm string // the only one it is for; "" for all of its kind
+	algorithm string // the only algorithm allowed for this key; "" allows all of its kind
 	kind      string
 	curve     string
 	key       crypto.PublicKey
 }
 
-// jwk is one key as JSON has it.
+// jwk is the JSON form of one key.
 type jwk struct {
 	Kind      string   `json:"kty"`
 	ID        string   `json:"kid"`
@@ -56,13 +56,13 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(data, &document); err != nil {
-		return nil, errors.New("the key set is not JSON") // its error would quote the text
+		return nil, errors.New("the key set is not JSON") // the JSON error would quote the document
 	}
 	if len(document.Keys) > keySetMaxKeys {
 		return nil, fmt.Errorf("a key set of %d keys", len(document.Keys))
 	}
 	out := new(KeySet)
-	var bad error // the first
+	var bad error // the first error
 	for i, text := range document.Keys {
 		var k jwk
 		if err := json.Unmarshal(text, &k); err != nil {
@@ -94,7 +94,7 @@ func (k *jwk) verifies() bool {
 	return (k.Use == nil || *k.Use == "sig") && (k.Uses == nil || slices.Contains(k.Uses, "verify"))
 }
 
-// public makes the key; nil for kinds that are not known, symmetric ones among them.
+// public builds the public key. It returns nil for unsupported key types, which include symmetric keys.
 func (k *jwk) public() (crypto.PublicKey, error) {
 	switch {
 	case k.Kind == "RSA":

@@ -24,7 +24,7 @@ const tokenMaxBytes = 64 << 10
 type token struct {
 	algorithm string
 	keyID     string
-	signed    []byte // header "." payload, as they came
+	signed    []byte // header "." payload, as received
 	signature []byte
 	claims    map[string]any
 }
@@ -79,7 +79,7 @@ func decodePart(s string) ([]byte, error) {
 	return b, nil
 }
 
-// decodeObject reads one JSON value and nothing behind it. Numbers keep their text.
+// decodeObject reads exactly one JSON value; trailing data is an error. Numbers are kept as json.Number.
 func decodeObject(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.UseNumber()

@@ -22,42 +22,42 @@ const (
 	// missingPause is the least time between two refreshes for unknown key ids. Without it a
 	// client that makes up key ids could flood the issuer.
 	missingPause = 10 * time.Second
-	// missingIDs, of at most missingIDBytes, are remembered.
+	// The source remembers up to missingIDs unknown key ids, each of at most missingIDBytes.
 	missingIDs     = 16
 	missingIDBytes = 1000
 
 	fetchTimeout = 15 * time.Second
 )
 
-// SourceOptions make a KeySource.
+// SourceOptions configure a KeySource.
 type SourceOptions struct {
 	// URL is sasl.oauthbearer.jwks.endpoint.url, of scheme https or file; http only on the
 	// loopback.
 	URL string
-	// Refresh is ….refresh.ms, 1 hour; RetryBackoff and RetryBackoffMax are
-	// ….retry.backoff.ms and ….max.ms, 100 ms to 10 s.
+	// Refresh is sasl.oauthbearer.jwks.endpoint.refresh.ms (default 1 hour). RetryBackoff and RetryBackoffMax are
+	// retry.backoff.ms (default 100 ms) and retry.backoff.max.ms (default 10 s) with the same prefix.
 	Refresh, RetryBackoff, RetryBackoffMax time.Duration
-	// Transport fetches; http.DefaultTransport.
+	// Transport fetches the keys. The default is http.DefaultTransport.
 	Transport http.RoundTripper
 	Logger    *slog.Logger
-	// Now is time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
 // KeySource keeps an issuer's keys. If they cannot be fetched, the last ones stay in use.
 type KeySource struct {
 	o      SourceOptions
-	file   string // instead of the network
+	file   string // if set, the keys are read from this file and not from the network
 	client *http.Client
 
 	keys    atomic.Pointer[KeySet]
 	fetched atomic.Int64 // when the keys last came, in Unix seconds; 0 for never
 
-	missing chan struct{} // of capacity 1: a key id was unknown
+	missing chan struct{} // capacity 1; signals that a token had an unknown key id
 
 	mu     sync.Mutex
-	asked  []askedID // the latest at the end
-	paused time.Time // no refresh for unknown ids before
+	asked  []askedID // unknown ids that caused a refresh, oldest first
+	paused time.Time // unknown ids cause no refresh until this time
 }
 
 type askedID struct {
@@ -118,7 +118,7 @@ func isLoopback(host string) bool {
 // KeySet returns the keys that were fetched last, nil before the first fetch.
 func (s *KeySource) KeySet() *KeySet { return s.keys.Load() }
 
-// Fetched returns when that was, zero for never; for metrics.
+// Fetched returns when the keys were last fetched, or the zero time if they never were. It is used for metrics.
 func (s *KeySource) Fetched() time.Time {
 	if at := s.fetched.Load(); at != 0 {
 		return time.Unix(at, 0)
@@ -156,7 +156,7 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("status %d", answer.StatusCode) // the body may say anything
+		return nil, fmt.Errorf("status %d", answer.StatusCode) // leave out the body, which is untrusted
 	}
 	return io.ReadAll(io.LimitReader(answer.Body, keySetMaxBytes+1))
 }

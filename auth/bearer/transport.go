@@ -10,10 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 )
 
-// Transport returns the transport for requests to an issuer, for its keys or for tokens. As on
-// Apache, the authorities for the issuer's certificate come from the ssl.truststore options of the
-// login module, and not from the keys for Kafka's own connections. Without these options it returns
-// nil, and the authorities of the system are used.
+// Transport returns the transport for requests to an issuer, for its keys or for tokens. As in Apache Kafka, the CAs for the
+// issuer's certificate come from the ssl.truststore options of the login module, and not from the settings for Kafka's own
+// connections. Without these options it returns nil, and the system's CAs are used.
 func Transport(login map[string]string) (http.RoundTripper, error) {
 	for name := range login {
 		switch name {

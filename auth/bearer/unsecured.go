@@ -12,12 +12,12 @@ import (
 // Unsecured accepts unsigned tokens (algorithm "none"), as Kafka does if nothing else is
 // configured. Every client can claim to be any user, so only an explicit setting may enable it.
 type Unsecured struct {
-	// Options of the OAuthBearerLoginModule; "sub", "scope", none, 0.
+	// These are the options of the OAuthBearerLoginModule. The defaults are "sub", "scope", no scopes, and 0.
 	PrincipalClaim string
 	ScopeClaim     string
 	RequiredScope  []string
 	ClockSkew      time.Duration
-	// Now is time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
 }
 

@@ -17,26 +17,26 @@ import (
 type Keys interface {
 	// KeySet returns the keys, nil if there are none yet.
 	KeySet() *KeySet
-	// Missing is called when a token names a key that is not among them.
+	// Missing is called when a token refers to a key that is not in the key set.
 	Missing(keyID string)
 }
 
 // Options are the conditions that a valid token has to meet.
 type Options struct {
 	Keys Keys
-	// Issuer is sasl.oauthbearer.expected.issuer. If it is not set, Kafka accepts any issuer.
-	// Here that needs AnyIssuer.
+	// Issuer is sasl.oauthbearer.expected.issuer. Apache Kafka accepts any issuer if it is not set; here AnyIssuer must be
+	// set explicitly for that.
 	Issuer    string
 	AnyIssuer bool
-	// Audience is sasl.oauthbearer.expected.audience: a token must be for one of them.
-	// With AnyAudience and none here, tokens for any audience are accepted.
+	// Audience is sasl.oauthbearer.expected.audience: a token must be for one of these audiences. If the list is empty and
+	// AnyAudience is set, tokens for any audience are accepted.
 	Audience    []string
 	AnyAudience bool
 	// ClockSkew is sasl.oauthbearer.clock.skew.seconds; nil is 30 seconds.
 	ClockSkew *time.Duration
-	// ScopeClaim and SubClaim are the names of claims; "scope" and "sub".
+	// ScopeClaim and SubClaim are the names of claims. The defaults are "scope" and "sub".
 	ScopeClaim, SubClaim string
-	// Now is time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
@@ -124,7 +124,7 @@ func (v *Validator) checkParties(claims map[string]any) error {
 	return nil
 }
 
-// judge checks the claims about the time and returns the token with its subject and scope.
+// judge checks the time claims (exp, iat, nbf) and returns the token with its subject and scope.
 func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
 	expires, hasExpires, err := moment(claims, "exp")
 	if err != nil || !hasExpires {
@@ -146,7 +146,8 @@ func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, sk
 		return auth.BearerToken{}, fmt.Errorf("the token is good from %v on", notBefore)
 	}
 	sub, ok := claims[subClaim].(string)
-	sub = strings.TrimFunc(sub, func(c rune) bool { return c <= ' ' }) // String.trim: no other blanks
+	// Trim like Java's String.trim, which keeps non-ASCII white space.
+	sub = strings.TrimFunc(sub, func(c rune) bool { return c <= ' ' })
 	if !ok || sub == "" || strings.ContainsFunc(sub, unicode.IsControl) {
 		return auth.BearerToken{}, fmt.Errorf("the token has no good %s", subClaim)
 	}

@@ -20,10 +20,10 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// mechanismOID is Kerberos 5, 1.2.840.113554.1.2.2, as it stands in a token.
+// mechanismOID is the OID of Kerberos 5, 1.2.840.113554.1.2.2, as it is encoded in a token.
 var mechanismOID = []byte{6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x12, 1, 2, 2}
 
-// Token ids behind the mechanism (RFC 4121 §4.1).
+// Token ids, which follow the mechanism OID (RFC 4121 §4.1).
 var (
 	tokenAPReq = []byte{1, 0}
 	tokenAPRep = []byte{2, 0}
@@ -48,7 +48,7 @@ const (
 type securityContext struct {
 	client            Name
 	mutual            bool
-	key               types.EncryptionKey // of per-message tokens: the initiator's subkey, else ticketKey
+	key               types.EncryptionKey // for per-message tokens: the initiator's subkey if it sent one, else ticketKey
 	ticketKey         types.EncryptionKey
 	initiatorSequence uint64
 	authenticatorTime time.Time
@@ -194,8 +194,7 @@ func (m *Mechanism) judgeTicket(t *messages.EncTicketPart, peer auth.Peer) error
 	return fmt.Errorf("the ticket is not for use from %v", address)
 }
 
-// openAuthenticator decrypts the authenticator with the ticket's key and holds it against
-// the ticket.
+// openAuthenticator decrypts the authenticator with the ticket's key and checks it against the ticket.
 func (m *Mechanism) openAuthenticator(request *messages.APReq, ticket *messages.EncTicketPart) (*types.Authenticator, error) {
 	sealed := request.EncryptedAuthenticator
 	if sealed.EType != ticket.Key.KeyType {
@@ -239,7 +238,7 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 	return n, nil
 }
 
-// checksum reads the checksum field of the authenticator. In GSSAPI it has no checksum, but flags:
+// checksum reads the checksum field of the authenticator. In GSSAPI this field holds flags and not a checksum:
 //
 //	16 (4 bytes, little-endian) | hash of the channel bindings (16) | flags (4) | ...
 func (m *Mechanism) checksum(sum types.Checksum) (mutual bool, err error) {
@@ -253,8 +252,8 @@ func (m *Mechanism) checksum(sum types.Checksum) (mutual bool, err error) {
 	return flags&contextMutual != 0, nil
 }
 
-// reply makes the AP-REP, which proves to the initiator that we could read its ticket. It
-// carries no key of ours: not all initiators could use it.
+// reply builds the AP-REP, which proves to the initiator that we could read its ticket. It carries no acceptor subkey,
+// because not all initiators could use one.
 func (c *securityContext) reply(sequence uint64) ([]byte, error) {
 	part, err := asn1.Marshal(messages.EncAPRepPart{CTime: c.authenticatorTime, Cusec: c.authenticatorUsec, SequenceNumber: int64(sequence)})
 	if err != nil {

@@ -23,8 +23,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// ClientOptions say how a client logs in: with a key table and a principal, or with a cache of
-// tickets that kinit has filled.
+// ClientOptions say how a client logs in: with a key table (keytab) and a principal, or with a ticket cache that kinit has
+// filled.
 type ClientOptions struct {
 	Krb5Conf    string // path of krb5.conf
 	ServiceName string // first part of the brokers' principals: kafka
@@ -125,8 +125,8 @@ func (c *Client) Authenticate(_ context.Context, address string) (sasl.Session, 
 	return s, token, nil
 }
 
-// Begin gets a ticket for the broker on a host and returns the first token. It asks for no
-// answer to its ticket, and neither do Java's clients: TLS authenticates the broker.
+// Begin gets a ticket for the broker on a host and returns the first token. Like Java's clients, it does not request mutual
+// authentication: TLS authenticates the broker.
 func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
 	krb := c.current()
 	ticket, key, err := krb.GetServiceTicket(c.options.ServiceName + "/" + host)
@@ -139,7 +139,7 @@ func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
 	}
 	sum := make([]byte, 24)
 	binary.LittleEndian.PutUint32(sum, 16)
-	binary.LittleEndian.PutUint32(sum[20:], 0x30) // confidentiality and integrity, as others ask
+	binary.LittleEndian.PutUint32(sum[20:], 0x30) // request confidentiality and integrity, as other clients do
 	authenticator.Cksum = types.Checksum{CksumType: checksumGSSAPI, Checksum: sum}
 	request, err := messages.NewAPReq(ticket, key, authenticator)
 	if err != nil {
@@ -152,8 +152,8 @@ func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
 	return &ClientSession{key: key}, frame(tokenAPReq, der), nil
 }
 
-// Challenge takes the broker's offer of security layers and returns the choice, which is none
-// (TLS has that task), and after it an empty token and true. It implements sasl.Session.
+// Challenge implements sasl.Session. The first call takes the broker's offer of security layers and chooses none, because
+// TLS protects the connection. The next call returns true and an empty token.
 func (s *ClientSession) Challenge(token []byte) (done bool, answer []byte, err error) {
 	if s.done {
 		return true, nil, nil

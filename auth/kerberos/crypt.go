@@ -20,8 +20,8 @@ const (
 	usageInitiatorSeal = 24
 )
 
-// decrypt checks and decrypts. gokrb5 slices without looking at lengths and works in
-// place: hence the check, and the copy.
+// decrypt verifies and decrypts a ciphertext. gokrb5 slices its input without checking the length and decrypts in place, so
+// this function checks the length and passes a copy.
 func decrypt(ciphertext []byte, key types.EncryptionKey, usage uint32) ([]byte, error) {
 	etype, err := crypto.GetEtype(key.KeyType)
 	if err != nil {
@@ -33,8 +33,8 @@ func decrypt(ciphertext []byte, key types.EncryptionKey, usage uint32) ([]byte, 
 	return crypto.DecryptMessage(bytes.Clone(ciphertext), key, usage)
 }
 
-// sessionKey refuses keys of types that per-message tokens of RFC 4121 do not have, and of
-// lengths that their type does not have.
+// sessionKey returns an error if the key's type cannot be used for the per-message tokens of RFC 4121, or if its length is
+// wrong for its type.
 func sessionKey(key types.EncryptionKey) error {
 	if size, ok := keySizes[key.KeyType]; !ok || size != len(key.KeyValue) {
 		return fmt.Errorf("a session key of type %d with %d bytes", key.KeyType, len(key.KeyValue))
@@ -50,8 +50,7 @@ const (
 	wrapAcceptorSubkey = 0x04
 )
 
-// wrap makes the per-message token of RFC 4121 §4.2.6.2 around a payload, checked but not
-// encrypted:
+// wrap builds the per-message token of RFC 4121 §4.2.6.2 around a payload, with a checksum but without encryption:
 //
 //	05 04 | flags | ff | checksum length | rotation 0 | sequence number | payload | checksum
 //
@@ -122,7 +121,7 @@ func unseal(header, body []byte, filler int, key types.EncryptionKey) ([]byte, e
 	}
 	inner := plain[len(plain)-wrapHeaderSize:]
 	outer := bytes.Clone(header)
-	clear(outer[6:8]) // the rotation came after
+	clear(outer[6:8]) // the rotation count was set after encryption
 	clear(inner[6:8])
 	if !bytes.Equal(inner, outer) {
 		return nil, errors.New("the header is not the one that was encrypted")

@@ -15,25 +15,25 @@ import (
 const (
 	// maxTokenBytes allows tickets with the authorization data of large directories.
 	maxTokenBytes = 62 << 10
-	// replayLimit bounds the authenticators of one client that are remembered, about 70 bytes each. All clients
-	// together have twice as many.
+	// replayLimit limits how many authenticators are remembered per client, at about 70 bytes each. The limit for all
+	// clients together is twice as high.
 	replayLimit = 500_000
 )
 
-// Options make a Mechanism.
+// Options configure a Mechanism.
 type Options struct {
-	// Principal is the service's name, e.g. kafka/broker1.example.com@EXAMPLE.COM, as the
-	// Krb5LoginModule's option principal has it. Tickets for others are refused.
+	// Principal is the service's name, e.g. kafka/broker1.example.com@EXAMPLE.COM, as in the principal option of the
+	// Krb5LoginModule. Tickets for other services are refused.
 	Principal string
 	// Keytab is the content of the key table.
 	Keytab []byte
 	// Rules map names to users.
 	Rules *Rules
-	// ClockSkew is how far a client's clock may be off; 5 minutes.
+	// ClockSkew is how far a client's clock may be off. The default is 5 minutes.
 	ClockSkew time.Duration
-	// Replays are those of other mechanisms with this service; nil starts with new ones.
+	// Replays is the replay cache shared with other mechanisms of the same service. If it is nil, a new one is created.
 	Replays *Replays
-	// Now is time.Now.
+	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
@@ -46,7 +46,7 @@ type Mechanism struct {
 	now     func() time.Time
 
 	keys    atomic.Pointer[serviceKeys]
-	keytab  atomic.Pointer[[sha256.Size]byte] // digest of the key table that they are of
+	keytab  atomic.Pointer[[sha256.Size]byte] // digest of the key table that the keys came from
 	replays *Replays
 }
 
@@ -112,13 +112,13 @@ type stage int8
 
 const (
 	expectTicket stage = iota
-	expectEmpty        // after an AP-REP: the initiator has nothing to say, and our offer is next
+	expectEmpty        // after the AP-REP: the initiator sends an empty token, and our offer follows
 	expectChoice       // after our offer
 	ended
 )
 
-// noSecurityLayer is our offer, and the only choice to be made of it (RFC 4752): a bit
-// mask of layers, and three bytes of buffer size.
+// noSecurityLayer is our offer of security layers, and the only choice that a client can make (RFC 4752). It consists of a
+// bit mask of layers and three bytes of buffer size.
 var noSecurityLayer = []byte{1, 0, 0, 0}
 
 type exchange struct {
@@ -136,11 +136,11 @@ type exchange struct {
 //	mutual:     AP-REQ -> AP-REP;  empty -> offer;  choice -> done
 //	otherwise:  AP-REQ -> offer;   choice -> done
 //
-// An AP-REP is sent if and only if the initiator asked for it: clients fail on either
-// mistake.
+// An AP-REP is sent if and only if the initiator asked for it. Clients fail both on a missing and on an unexpected one.
 func (e *exchange) Step(token []byte) (step auth.Step, err error) {
 	defer func() {
-		// Much of this runs in a library without a maintainer, on bytes of unauthenticated clients.
+		// Much of this code is an unmaintained library that parses bytes from unauthenticated clients, so recover from
+		// panics.
 		if r := recover(); r != nil {
 			e.stage = ended
 			step, err = auth.Step{}, &auth.Failure{Reason: fmt.Errorf("panic on a token: %v", r)}

@@ -14,14 +14,14 @@ const replayShards = 16
 // same service share one Replays: an authenticator that was read off a listener without encryption
 // must not work on another listener either.
 type Replays struct {
-	limit  int // authenticators of one client in one shard; as many again are for the others
+	limit  int // authenticators per client and shard; a shard holds twice as many in total
 	shards [replayShards]replayShard
 }
 
 type replayShard struct {
 	mu    sync.Mutex
 	seen  map[[16]byte]remembered
-	of    map[uint64]int // how many of seen each client has; never zero
+	of    map[uint64]int // number of entries in seen per client; never zero
 	sweep int64          // when to delete the expired ones next
 }
 
@@ -40,7 +40,7 @@ const (
 	replayFull // no room to remember it, so it has to be refused
 )
 
-// NewReplays returns an empty memory.
+// NewReplays returns an empty replay cache.
 func NewReplays() *Replays { return newReplays(replayLimit) }
 
 func newReplays(limit int) *Replays {
@@ -51,10 +51,9 @@ func newReplays(limit int) *Replays {
 	return c
 }
 
-// check looks up an authenticator by the hash of its ciphertext, and remembers a new one for
-// keep. Call it last, for authenticators that are otherwise valid: then only clients that have a
-// ticket can fill the cache. In a shard that has reached the limit, each client gets an eighth of
-// the room that is left.
+// check looks up an authenticator by the hash of its ciphertext, and remembers a new one for the given duration. Call it
+// last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. Once a shard has
+// reached the limit, a client is refused if its entries amount to an eighth of the remaining room.
 func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)
 	key := [16]byte(sum[:16])

@@ -54,10 +54,10 @@ type Rules struct{ rules []rule }
 //
 //	RULE:[<components>:<format>](<match>)s/<from>/<to>/g/L
 //
-// with everything behind ] optional, and U instead of L.
+// Everything after the ] is optional, and U may be used instead of L.
 type rule struct {
 	text         string
-	defaultRealm string // DEFAULT, if set: this realm's names lose realm and host
+	defaultRealm string // set only for DEFAULT, which strips realm and host from names in this realm
 	components   int
 	format       string
 	match        *javaregexp.Regexp // nil: any
@@ -70,7 +70,7 @@ type rule struct {
 // ruleText is Kafka's grammar of one rule.
 var ruleText = regexp.MustCompile(`\A(?:(DEFAULT)|RULE:\[(\d*):([^\]]*)\](?:\(([^)]*)\))?(?:(s)/([^/]*)/([^/]*)/(g)?)?/?([LU])?)\z`)
 
-// ParseRules reads the rules. No rules at all are DEFAULT.
+// ParseRules parses the rules. An empty list means DEFAULT.
 func ParseRules(defaultRealm string, texts []string) (*Rules, error) {
 	if len(texts) == 0 {
 		texts = []string{"DEFAULT"}
@@ -103,7 +103,7 @@ func parseRule(defaultRealm, text string) (rule, error) {
 	if r.components, err = strconv.Atoi(m[2]); err != nil {
 		return rule{}, errors.New("the number of components is missing or too large")
 	}
-	if r.components <= 2 { // no name has more, so such a rule never applies
+	if r.components <= 2 { // no name has more than two components, so other rules never apply
 		if _, err = expandFormat(r.format, make([]string, r.components+1)); err != nil {
 			return rule{}, err
 		}

@@ -13,10 +13,9 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// SelfTest logs the service in at its KDC with the key table, fetches a ticket to itself
-// and accepts it: what a broker does before it opens its ports, so that a wrong key table,
-// name or clock shows at start and not at the first client. krb5Conf is the path of
-// krb5.conf. It takes as long as the KDC takes, up to some tens of seconds.
+// SelfTest logs the service in at its KDC with the key table, fetches a ticket for the service itself and accepts it. A
+// broker calls it before it opens its ports, so that a wrong key table, name or clock is detected at startup and not when
+// the first client connects. krb5Conf is the path of krb5.conf. The call waits for the KDC, which can take tens of seconds.
 func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	conf, err := loadConf(krb5Conf)
 	if err != nil {
@@ -58,8 +57,8 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	return nil
 }
 
-// newestOnly leaves the service's keys of the highest version, which are the KDC's. The
-// library goes by the times of the entries, and those have only seconds.
+// newestOnly removes all entries except the service's keys with the highest version, which are the ones that the KDC uses.
+// The library would choose by timestamp, but timestamps have a resolution of only one second.
 func newestOnly(table *keytab.Keytab, service Name) {
 	newest := uint32(0)
 	kept := table.Entries[:0]

@@ -53,8 +53,8 @@ func (m *mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 	if sha256 {
 		hash = scram.SHA256
 	}
-	// Kafka hashes names and passwords as they are, without SASLprep. A client of its own for each login keeps the library
-	// from remembering a key for every salt that a server has sent.
+	// Kafka hashes names and passwords as they are, without SASLprep. Use a new client for each login, or the library would
+	// cache a key for every salt that a server has ever sent.
 	client, err := hash.NewClientUnprepped(m.login.User, m.login.Password, "")
 	if err != nil {
 		return nil, nil, err
@@ -64,14 +64,14 @@ func (m *mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 	return bounded{c}, first, err
 }
 
-// conversation is a conversation of the library as a session.
+// conversation adapts the library's ClientConversation to sasl.Session.
 type conversation struct{ *scram.ClientConversation }
 
 // Challenge implements sasl.Session.
 func (c conversation) Challenge(message []byte) (bool, []byte, error) {
 	answer, err := c.Step(string(message))
 	if err != nil {
-		return false, nil, fmt.Errorf("SCRAM: %q", err.Error()) // it may quote the server
+		return false, nil, fmt.Errorf("SCRAM: %q", err.Error()) // quoted, because the error may contain text from the server
 	}
 	return c.Done(), []byte(answer), nil
 }

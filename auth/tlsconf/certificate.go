@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// unreadableError is about a certificate that crypto/x509 does not read. It is stricter than
-// Java, above all about the characters of names.
+// unreadableError is the error for a certificate that crypto/x509 cannot parse. That package is stricter than Java,
+// especially about the characters in names.
 type unreadableError struct {
-	subject string // as far as it can be told
+	subject string // as far as it can be parsed
 	err     error
 }
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// Client is the TLS settings of connections to others, for as long as the process runs. Each new connection gets
-// what the files hold then.
+// Client holds the TLS settings for outgoing connections for the lifetime of the process. Each new connection uses the
+// current content of the files.
 type Client struct {
 	// Constant.
 	options    Options
@@ -18,7 +18,7 @@ type Client struct {
 
 	mu      sync.Mutex
 	current *tls.Config
-	seen    [sha256.Size]byte // digest of the files that current was made of
+	seen    [sha256.Size]byte // digest of the files from which c.current was built
 }
 
 // NewClient reads the stores as [ClientConfig] does.

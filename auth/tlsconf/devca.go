@@ -29,11 +29,11 @@ type DevCertificate struct {
 	Hosts        []string // names and addresses for clients to verify
 	Server       bool
 	Client       bool
-	Validity     time.Duration // 365 days
+	Validity     time.Duration // default 365 days
 }
 
-// PEMPair is a key with its certificate chain, as ssl.keystore.key and
-// ssl.keystore.certificate.chain or, joined, a PEM key store.
+// PEMPair is a key with its certificate chain. The two fields are suitable for ssl.keystore.key and
+// ssl.keystore.certificate.chain, or, concatenated, for a PEM key store.
 type PEMPair struct {
 	Key   []byte // PKCS#8
 	Chain []byte // the certificate, then the CA's
@@ -65,7 +65,7 @@ func NewDevCA(commonName string, now func() time.Time) (*DevCA, error) {
 	return &DevCA{cert, key, now}, err
 }
 
-// LoadDevCA takes up an authority from the PEM that Pair returned.
+// LoadDevCA restores an authority from the PEM that Pair returned.
 func LoadDevCA(pair PEMPair, now func() time.Time) (*DevCA, error) {
 	store, err := pemStore(pair.Joined(), Passwords{})
 	if err != nil {

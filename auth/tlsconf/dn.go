@@ -15,8 +15,8 @@ var dnKeywords = map[string]string{
 	"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// FormatDN writes a DER-encoded name as Java's X500Principal.getName does: RFC 2253, the
-// most specific part first. ACLs hold such names, so they must be the same to the letter.
+// FormatDN formats a DER-encoded name as Java's X500Principal.getName does: RFC 2253, with the most specific part first.
+// ACLs contain such names, so the result must match Java's exactly.
 func FormatDN(raw []byte) (string, error) {
 	var rdns []asn1.RawValue
 	if err := unmarshal(raw, &rdns); err != nil {
@@ -77,9 +77,8 @@ func dnText(v asn1.RawValue) (string, bool) {
 	return "", false
 }
 
-// decodeUTF8 puts as many replacement characters where b is no UTF-8 as Java does: one for
-// each byte that begins no character, and one for the beginning of a character whose rest
-// is wrong.
+// decodeUTF8 decodes b, and replaces invalid UTF-8 with as many replacement characters as Java does: one for each byte that
+// cannot start a character, and one for each incomplete multi-byte sequence.
 func decodeUTF8(b []byte) string {
 	var s strings.Builder
 	for len(b) > 0 {
@@ -100,7 +99,7 @@ func malformedUTF8(b []byte) int {
 	switch {
 	case !follows(1):
 		return 1
-	case b[0]&0xf0 == 0xe0: // of three bytes
+	case b[0]&0xf0 == 0xe0: // a three-byte sequence
 		switch {
 		case b[0] == 0xe0 && b[1] < 0xa0:
 			return 1
@@ -108,7 +107,7 @@ func malformedUTF8(b []byte) int {
 			return 3 // half a surrogate pair
 		}
 		return 2
-	case b[0] > 0xf0 && b[0] < 0xf4, b[0] == 0xf0 && b[1] >= 0x90, b[0] == 0xf4 && b[1] < 0x90: // of four
+	case b[0] > 0xf0 && b[0] < 0xf4, b[0] == 0xf0 && b[1] >= 0x90, b[0] == 0xf4 && b[1] < 0x90: // a four-byte sequence
 		if follows(2) {
 			return 3
 		}

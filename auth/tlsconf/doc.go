@@ -1,7 +1,6 @@
-// Package tlsconf makes TLS settings from Kafka's ssl.* configuration. Its nouns are the
-// [Store], which is a key or trust store of any format, the [Server], which is a
-// listener's settings and follows its files, and the [Mapper], which makes a user's name
-// of a certificate's subject.
+// Package tlsconf builds TLS settings from Kafka's ssl.* configuration. Its main types are the [Store], which is a key or
+// trust store in any format, the [Server], which holds a listener's settings and reloads them when its files change, and the
+// [Mapper], which derives a user name from a certificate's subject.
 //
 // Stores are recognised by their content: JKS, PKCS#12 or PEM, whatever the configured
 // type or the name of the file says. They are local files of the operator. Still, no file can

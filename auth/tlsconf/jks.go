@@ -29,9 +29,9 @@ var errTruncated = errors.New("the store ends too early")
 //
 //	feedfeed | version 1 or 2 | count | entries | SHA-1
 //
-// where an entry is tag, alias, time, and for tag 1 a key with its chain, for tag 2 one
-// trusted certificate. The SHA-1 is over the password, "Mighty Aphrodite" and all before
-// it; without a password it is not checked, as in Java.
+// An entry is a tag, an alias and a time, followed by a key with its chain (tag 1) or one trusted certificate (tag 2). The
+// SHA-1 covers the password, the string "Mighty Aphrodite" and all preceding bytes of the file. As in Java, it is not
+// checked if there is no password.
 func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 	if err := checkJKS(data, passwords.Store.Reveal()); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 	out := &Store{Format: JKS}
 	for range r.uint32() {
 		tag, alias := r.uint32(), r.text()
-		r.bytes(8) // when it was made
+		r.bytes(8) // creation time
 		if r.err != nil {
 			return nil, r.err
 		}
@@ -110,8 +110,8 @@ func utf16Password(password string) []byte {
 	return b
 }
 
-// openJKSKey decrypts a key: the data is a salt, the key under a stream of chained SHA-1,
-// and the SHA-1 of password and key.
+// openJKSKey decrypts a key. The data consists of a salt, the key XORed with a stream of chained SHA-1 digests, and the
+// SHA-1 of the password and the key.
 func openJKSKey(sealed []byte, password string) ([]byte, error) {
 	var info encryptedPrivateKeyInfo
 	if rest, err := asn1.Unmarshal(sealed, &info); err != nil || len(rest) > 0 {
@@ -139,7 +139,7 @@ func openJKSKey(sealed []byte, password string) ([]byte, error) {
 	return key, nil
 }
 
-// jksReader reads a store piece by piece; its first error stays.
+// jksReader reads a store field by field. It keeps the first error in err.
 type jksReader struct {
 	rest    []byte
 	version uint32
@@ -173,7 +173,7 @@ func (r *jksReader) text() string {
 	return string(r.bytes(int(binary.BigEndian.Uint16(b))))
 }
 
-// certificate reads the next certificate. An error of the store itself is r.err.
+// certificate reads the next certificate. If the store itself is malformed, r.err is set too.
 func (r *jksReader) certificate() (*x509.Certificate, error) {
 	if r.version == 2 {
 		if kind := r.text(); r.err == nil && kind != "X.509" {
@@ -187,7 +187,7 @@ func (r *jksReader) certificate() (*x509.Certificate, error) {
 	return parseCertificate(der)
 }
 
-// chain reads the certificates of a key. All are read, so that the next entry can be.
+// chain reads the certificates of a key. It continues after an unreadable certificate, so that it ends at the next entry.
 func (r *jksReader) chain() (chain []*x509.Certificate, err error) {
 	for range r.uint32() {
 		c, unreadable := r.certificate()

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/internal/javaregexp"
 )
 
-// Mapper makes users' names of certificates' subjects: ssl.principal.mapping.rules. Of its
-// rules the first whose pattern matches the whole name is applied.
+// Mapper derives user names from certificate subjects, according to ssl.principal.mapping.rules. It applies the first rule
+// whose pattern matches the whole name.
 type Mapper struct{ rules []mappingRule }
 
 // mappingRule is DEFAULT, which leaves the name as it is, or RULE:pattern/replacement/[LU].
@@ -31,7 +31,7 @@ var (
 	mappingRuleParser   = regexp.MustCompile(`\A(?:` + mappingRuleText + `)`)
 )
 
-// ParseMapper reads the rules; no text at all is DEFAULT.
+// ParseMapper parses the rules. An empty text means DEFAULT.
 func ParseMapper(text string) (*Mapper, error) {
 	if strings.TrimSpace(text) == "" {
 		text = "DEFAULT"
@@ -72,10 +72,10 @@ func parseMappingRule(pattern, replacement, letters string) (mappingRule, error)
 
 var groupReference = regexp.MustCompile(`\$(\d+)`)
 
-// literalReferences escapes each $n without a group n by a backslash, so that it stays as text. It
-// does this as Kafka does. Digits are first dropped from the right of n until there is such a
-// group. And the place of a second backslash does not take the first one into account, so it is
-// one byte too far to the left. If the pattern has no groups at all, nothing changes.
+// literalReferences puts a backslash before each $n for which there is no group n, so that it stays literal text. It copies
+// Kafka's behavior, including two quirks. First, digits are dropped from the right of n until it names a group. Second, the
+// position of each backslash ignores those inserted earlier, so the second one lands one byte too far to the left. If the
+// pattern has no groups at all, nothing changes.
 func literalReferences(replacement string, groups int) (string, error) {
 	if groups == 0 {
 		return replacement, nil

@@ -71,9 +71,9 @@ func brokenSuite(s *tls.CipherSuite) bool {
 // renegotiationInfo is not a cipher suite, but Java lists it among them. Go always supports it.
 const renegotiationInfo = "TLS_EMPTY_RENEGOTIATION_INFO_SCSV"
 
-// suitesOf turns ssl.cipher.suites into Go's ids of TLS 1.2 and below, and narrows the
-// range of versions where the list has suites of one side only: Go always offers all of
-// TLS 1.3. Suites that Go does not have are left out with a warning, as long as one is left.
+// suitesOf turns ssl.cipher.suites into Go's suite ids for TLS 1.2 and below; Go always offers all TLS 1.3 suites. If the
+// list has only TLS 1.3 suites, or none of them, the range of versions is narrowed to match. Suites that Go does not support
+// are left out with a warning, as long as at least one suite remains.
 func suitesOf(names []string, lowest, highest uint16) (ids []uint16, newLowest, newHighest uint16, warnings []string, err error) {
 	if len(names) == 0 {
 		return nil, lowest, highest, nil, nil

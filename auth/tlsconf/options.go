@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Options are the ssl.* settings of one listener, as they stand in the configuration. The
-// zero value of a field is a key that is not set.
+// Options are the ssl.* settings of one listener, as they appear in the configuration. The zero value of a field means that
+// the key is not set.
 type Options struct {
 	KeystoreType             string
 	KeystoreLocation         string
@@ -27,22 +27,22 @@ type Options struct {
 	TruststorePassword     auth.Secret
 	TruststoreCertificates auth.Secret // inline PEM
 
-	ClientAuth       string // none, requested or required; none
+	ClientAuth       string // none (the default), requested or required
 	EnabledProtocols []string
 	Protocol         string
 	CipherSuites     []string
 
-	// AllowDNChanges and AllowSANChanges let a reload bring a certificate for another
-	// subject or for other names.
+	// AllowDNChanges and AllowSANChanges let a reload switch to a certificate with a different subject or different subject
+	// alternative names.
 	AllowDNChanges  bool
 	AllowSANChanges bool
 
-	// ReadFile is ReadStore.
+	// ReadFile defaults to ReadStore.
 	ReadFile func(path string) ([]byte, error)
 }
 
-// ReadOptions reads the ssl.* keys of the stores, the protocols and the ciphers. value returns that of a key, "" if the key
-// is not set.
+// ReadOptions reads the ssl.* keys for the stores, the protocols and the ciphers. The function value returns the value of a
+// key, or "" if the key is not set.
 func ReadOptions(value func(key string) string) Options {
 	secret := func(key string) auth.Secret { return auth.NewSecret(value(key)) }
 	list := func(key string) []string {
@@ -136,8 +136,7 @@ func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*St
 	return s, nil
 }
 
-// isFormat reports whether the type of a store is one that is read here. Java does not mind
-// small letters.
+// isFormat reports whether this package can read stores of the given type. As in Java, case is ignored.
 func isFormat(kind string) bool {
 	return kind == "" || slices.ContainsFunc([]Format{JKS, PKCS12, PEM}, func(f Format) bool { return strings.EqualFold(kind, string(f)) })
 }
@@ -161,7 +160,7 @@ func clientAuthOf(value string) (tls.ClientAuthType, error) {
 	return 0, fmt.Errorf("ssl.client.auth: %q is none of none, requested, required", value)
 }
 
-// material is everything that one reading of the options gave. It is immutable.
+// material is the result of loading the options and their files once. It is immutable.
 type material struct {
 	config   *tls.Config
 	keys     []KeyEntry

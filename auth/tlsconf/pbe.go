@@ -19,13 +19,13 @@ import (
 	"math/big"
 )
 
-// maxIterations is what Java allows for the derivation of a key, too.
+// maxIterations limits the iterations of a key derivation. Java has the same limit.
 const maxIterations = 5_000_000
 
-// errPassword cannot tell a wrong password from a damaged store.
+// errPassword covers both a wrong password and a damaged store, because the two cannot be told apart.
 var errPassword = errors.New("the password is wrong, or the store is damaged")
 
-// encryptedPrivateKeyInfo is that of PKCS#8 (RFC 5958).
+// encryptedPrivateKeyInfo is the PKCS#8 structure of that name (RFC 5958).
 type encryptedPrivateKeyInfo struct {
 	Algorithm pkix.AlgorithmIdentifier
 	Data      []byte
@@ -56,7 +56,7 @@ var blockCiphers = []blockCipher{
 	{asn1.ObjectIdentifier{1, 2, 840, 113549, 3, 7}, 24, des.NewTripleDESCipher},
 }
 
-// hashes are those of digests, and of HMACs under other numbers.
+// hashes lists the supported hash functions, each with its OID as a digest and its OID as an HMAC.
 var hashes = []struct {
 	digest, mac asn1.ObjectIdentifier
 	new         func() hash.Hash
@@ -88,8 +88,7 @@ func digestHash(oid asn1.ObjectIdentifier) func() hash.Hash {
 	return nil
 }
 
-// decryptPBE decrypts what a password encrypts: PBES2 of PKCS#5 (RFC 8018), or one of the
-// schemes of PKCS#12 (RFC 7292).
+// decryptPBE decrypts password-encrypted data. It supports PBES2 of PKCS#5 (RFC 8018) and the schemes of PKCS#12 (RFC 7292).
 func decryptPBE(algorithm pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, error) {
 	oid := algorithm.Algorithm
 	switch {
@@ -188,8 +187,7 @@ func decryptPKCS12(parameters, data []byte, password string, keySize int, newCip
 	return decryptCBC(newCipher, key, iv, data)
 }
 
-// decryptCBC decrypts and takes the padding off. Wrong padding is what a wrong password
-// looks like.
+// decryptCBC decrypts data and removes the padding. Invalid padding is reported as a wrong password.
 func decryptCBC(newCipher func([]byte) (cipher.Block, error), key, iv, data []byte) ([]byte, error) {
 	block, err := newCipher(key)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// pemBlock finds blocks as Kafka does, which is looser than RFC 7468: line ends may have
-// become blanks on the way through a properties file.
+// pemBlock finds blocks as Kafka does, which is more lenient than RFC 7468: line breaks may have been turned into spaces
+// when the text was put in a properties file.
 var pemBlock = regexp.MustCompile(`-+BEGIN\s+([A-Z0-9 ]+?)\s*-+((?:\s*[^\r\n:]+:[^\r\n]*[\r\n]+)*)([a-zA-Z0-9/+=\s]*)-+END\s+([A-Z0-9 ]+?)\s*-+`)
 
 // pemContent is what PEM text holds.
@@ -70,7 +70,7 @@ func parsePEM(text []byte, passwords Passwords) (*pemContent, error) {
 	return out, nil
 }
 
-// pemStore makes a store of the text of a key and its chain, which may be one text.
+// pemStore builds a store from PEM text that holds either a key with its chain, or trusted certificates.
 func pemStore(text []byte, passwords Passwords) (*Store, error) {
 	content, err := parsePEM(text, passwords)
 	if err != nil {
@@ -99,7 +99,7 @@ func pemStore(text []byte, passwords Passwords) (*Store, error) {
 	return out, nil
 }
 
-// parsePrivateKey reads PKCS#8, and what OpenSSL wrote before it.
+// parsePrivateKey reads a key in PKCS#8, or in OpenSSL's older formats for RSA and EC keys.
 func parsePrivateKey(der []byte) (crypto.Signer, error) {
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {

@@ -254,7 +254,7 @@ func (b *safeBag) attributes() (alias string, id []byte, trusted bool) {
 	return alias, id, trusted
 }
 
-// store sorts certificates to keys, by id or else by public key, and follows the issuers.
+// store matches each key with its certificate, by id or else by public key, and builds its chain by following the issuers.
 func (r *pkcs12Reader) store() (*Store, error) {
 	out := &r.out
 	for _, k := range r.keys {

@@ -23,9 +23,8 @@ var (
 	oidAnyUsage   = asn1.ObjectIdentifier{2, 5, 29, 37, 0}
 )
 
-// PKCS12 returns the key with its chain as a key store that Java (8u301 and later) and
-// OpenSSL 1.1 and later read: the key under AES-256, the certificates readable, all under a
-// MAC with SHA-256.
+// PKCS12 returns the key with its chain as a key store that Java (8u301 and later) and OpenSSL 1.1 and later can read. The
+// key is encrypted with AES-256, the certificates are not encrypted, and a SHA-256 MAC covers everything.
 func (p PEMPair) PKCS12(alias, password string) ([]byte, error) {
 	content, err := parsePEM(p.Joined(), Passwords{})
 	if err != nil {

@@ -22,12 +22,12 @@ type Server struct {
 
 	mu      sync.Mutex // serializes Reload and Alter; never held by a handshake
 	options Options
-	seen    [sha256.Size]byte // digest of the files last looked at, good or bad
+	seen    [sha256.Size]byte // digest of the files when they were last read, whether valid or not
 }
 
 // NewServer reads the stores. It fails on whatever is wrong with them or the options.
 func NewServer(options Options) (*Server, error) {
-	// The digest comes first: what changes behind it is another content for Reload.
+	// Compute the digest before loading. If a file changes in between, Reload sees a different digest and loads it again.
 	s := &Server{options: options, seen: options.digest()}
 	m, err := options.load()
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Server) Config() *tls.Config {
 	}
 }
 
-// Warnings say what is usable and doubtful, for the log at start.
+// Warnings describes settings that work but are questionable. They are meant to be logged at startup.
 func (s *Server) Warnings() []string { return s.current.Load().warnings }
 
 // Reload reads the files again if their content has changed. If the new content is not valid, the
@@ -188,7 +188,7 @@ func sans(c *x509.Certificate) []string {
 	return out
 }
 
-// Expiry is when a certificate runs out.
+// Expiry says when a certificate expires.
 type Expiry struct {
 	Role     string // key, chain or trusted
 	Alias    string
@@ -196,7 +196,7 @@ type Expiry struct {
 	NotAfter time.Time
 }
 
-// Expiries lists all certificates in use, the first to run out first.
+// Expiries lists all certificates in use, ordered by expiry time.
 func (s *Server) Expiries() []Expiry {
 	m := s.current.Load()
 	var out []Expiry
@@ -219,7 +219,7 @@ func (s *Server) Expiries() []Expiry {
 	return out
 }
 
-// NextExpiry is when the first certificate that is presented to clients runs out.
+// NextExpiry returns the earliest expiry time of the certificates that are presented to clients.
 func (s *Server) NextExpiry() time.Time {
 	for _, e := range s.Expiries() {
 		if e.Role != "trusted" {

@@ -29,7 +29,7 @@ const (
 // Passwords open a store.
 type Passwords struct {
 	Store auth.Secret
-	Key   auth.Secret // of the keys in it; empty: as the store's
+	Key   auth.Secret // for the keys in the store; if empty, the store's password is used
 }
 
 func (p Passwords) key() string {

@@ -1,3 +1,3 @@
-// Package authtest holds what the tests of auth and its sub-packages talk to: a [Server], which is a Gate on a TCP port with
-// just enough behind it to content real clients.
+// Package authtest provides a [Server] for the tests of auth and its sub-packages. It is a Gate on a TCP port, with just
+// enough of a broker behind it to satisfy real clients.
 package authtest

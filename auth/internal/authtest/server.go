@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Server lets clients in through Gates and answers ApiVersions, Metadata and, emptily, all
-// else.
+// Server authenticates clients with a Gate. It answers ApiVersions and Metadata, and sends an empty response to all other
+// requests.
 type Server struct {
 	Addr string
 
@@ -47,7 +47,7 @@ func Serve(t testing.TB, options *auth.GateOptions) *Server {
 	return s
 }
 
-// Identities returns who got in so far, in order.
+// Identities returns the identities that have authenticated so far, in order.
 func (s *Server) Identities() []auth.Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()

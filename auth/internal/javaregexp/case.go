@@ -26,7 +26,7 @@ func ToLower(s string) string {
 	return b.String()
 }
 
-// isLast reports whether what stands between before and after is the last letter of a word.
+// isLast reports whether the character between the two strings is the last letter of a word.
 func isLast(before, after string) bool {
 	last, _ := utf8.DecodeLastRuneInString(before)
 	next, _ := utf8.DecodeRuneInString(after)

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// Regexp is a pattern of java.util.regex that RE2 understands likewise.
+// Regexp is a java.util.regex pattern that has the same meaning in RE2.
 type Regexp struct {
-	pattern string // as RE2 is to read it
+	pattern string // translated for RE2
 	text    string // as it was written
-	folds   bool   // somewhere in it letters of either case are alike
+	folds   bool   // part of the pattern is case-insensitive
 	find    *regexp.Regexp
 	full    *regexp.Regexp // the same between \A and \z
 }
@@ -33,11 +33,10 @@ func Compile(text string) (*Regexp, error) {
 	return &Regexp{pattern, text, folds, find, full}, nil
 }
 
-// Check returns an error for the few texts that Java and RE2 may match differently. Such a text
-// has a character that ends a line in Java only (RE2's dot and $ do not stop there) or that is
-// white space in Java only. If the pattern ignores case, it may also have one of the two letters
-// beyond ASCII that RE2 takes for a k or an s. A principal's name has none of these characters,
-// unless a client tries to pass for another one.
+// Check returns an error for the few texts that Java and RE2 may match differently. Such a text contains a character that is
+// a line terminator only in Java (RE2's dot and $ do not stop there), or white space only in Java. If the pattern ignores
+// case, the two non-ASCII letters that RE2 folds to k and s are refused too. A principal's name contains none of these
+// characters, unless a client is trying to impersonate another.
 func (r *Regexp) Check(s string) error {
 	odd := "\n\v\r\u0085\u2028\u2029"
 	if r.folds {
@@ -59,8 +58,8 @@ func (r *Regexp) Groups() int { return r.find.NumSubexp() }
 // MatchesAll reports whether the pattern matches the whole of s: Matcher.matches.
 func (r *Regexp) MatchesAll(s string) bool { return r.full.MatchString(s) }
 
-// ReplaceAll replaces every match in s: Matcher.replaceAll. Java, other than Go, also
-// replaces the empty match right behind a match: .* matches "a" twice.
+// ReplaceAll replaces every match in s, like Matcher.replaceAll. Unlike Go, Java also replaces an empty match directly after
+// another match: .* matches "a" twice.
 func (r *Regexp) ReplaceAll(s string, with Replacement) string {
 	var b strings.Builder
 	done := 0
@@ -92,8 +91,8 @@ func (r *Regexp) emptyAt(s string, pos int) bool {
 	return found != nil && found[1] == pos
 }
 
-// emptyMatch is the index of an empty match at pos: its groups are empty or not there,
-// which expands alike.
+// emptyMatch returns the submatch indexes of an empty match at pos. Each group is either empty or unmatched, and both expand
+// to "".
 func (r *Regexp) emptyMatch(pos int) []int {
 	at := make([]int, 2*(1+r.Groups()))
 	for i := range at {

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// notFolded is the error for a pattern that needs Java's (?i) for more than letters.
+// notFolded is the error message for a pattern in which (?i) may affect non-ASCII characters.
 const notFolded = `(?i), which in Java is for ASCII, is not supported beside \x, \p and letters beyond ASCII in [ ] or \Q \E`
 
 // translate returns the pattern for RE2, and whether (?i) is in it. If the pattern has a part that
@@ -69,8 +69,9 @@ func translate(pattern string) (out string, folds bool, refused string) {
 	return b.String(), folds, ""
 }
 
-// posixClass translates the POSIX class with which s begins, and returns its length in s; 0 if there is none. In Java
-// these three are of ASCII, and in RE2 they are categories of Unicode. RE2 refuses the names of the others.
+// posixClass translates the POSIX class at the start of s, and returns its length in s, or 0 if there is none. Digit, Punct
+// and Cntrl cover only ASCII in Java, but are Unicode categories in RE2. RE2 rejects the names of Java's other POSIX
+// classes.
 func posixClass(s string, inClass bool) (class string, length int) {
 	for _, name := range []string{"Digit", "Punct", "Cntrl"} {
 		for escape, open := range map[string]string{`\p{`: "[:", `\P{`: "[:^"} {
@@ -85,7 +86,7 @@ func posixClass(s string, inClass bool) (class string, length int) {
 	return "", 0
 }
 
-// flagsLength is the length of what stands between (? and the : or ) behind flags.
+// flagsLength returns the length of the flags at the start of s, which is the text after "(?".
 func flagsLength(s string) int {
 	return len(s) - len(strings.TrimLeft(s, "-abcdefghijklmnopqrstuvwxyzU"))
 }
