@@ -42,10 +42,10 @@ func (AllowAll) Enabled() bool { return false }
 type Options struct {
 	SuperUsers                []auth.Principal // super.users
 	AllowEveryoneIfNoACLFound bool             // allow.everyone.if.no.acl.found
-	// DryRun allows what the ACLs refuse, and marks such a decision.
+	// DryRun allows operations that the ACLs refuse, and sets Decision.DryRun for them.
 	DryRun bool
-	// Groups are the groups that principals are in, by member: an ACL for Group:name is
-	// then an ACL for each of them. Kafka has no such thing.
+	// Groups maps each principal to the groups that it belongs to. An ACL for Group:name applies to every member of that
+	// group. Apache Kafka has no such feature.
 	Groups map[auth.Principal][]auth.Principal
 }
 
@@ -92,7 +92,7 @@ func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.
 	return a.finish(s.decide(&q, resource))
 }
 
-// question puts a question in the form that the index needs.
+// question converts the arguments of an authorization check to the form that the index needs.
 func (a *StandardAuthorizer) question(who auth.Principal, host netip.Addr, op Operation) question {
 	q := question{who: who, host: host.Unmap(), network: host.Unmap().WithZone(""), op: op}
 	if len(a.opts.Groups) > 0 {
@@ -112,8 +112,8 @@ func (a *StandardAuthorizer) finish(d Decision) Decision {
 	return d
 }
 
-// anyName is the name of the resource for which Apache decides first, before it decides about any
-// resource of a type. That can change the result, see AuthorizeAny.
+// anyName is the resource name that Apache Kafka authorizes first when it checks access to any resource of a type. This can
+// change the result; see AuthorizeAny.
 const anyName = "hardcode"
 
 // AuthorizeAny decides whether there is a name for a resource of the type, existing or not, that
@@ -156,8 +156,8 @@ func ParseSuperUsers(text string) ([]auth.Principal, error) {
 	return users, nil
 }
 
-// ParseGroups reads groups of principals, ops=User:alice|User:bob;dev=User:carl, into the
-// groups that each member is in.
+// ParseGroups parses group definitions such as ops=User:alice|User:bob;dev=User:carl. It returns a map from each member to
+// its groups.
 func ParseGroups(text string) (map[auth.Principal][]auth.Principal, error) {
 	groups := map[auth.Principal][]auth.Principal{}
 	for part := range strings.SplitSeq(text, ";") {

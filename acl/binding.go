@@ -66,8 +66,8 @@ func (b *Binding) Compare(c *Binding) int {
 		cmp.Compare(b.Operation, c.Operation), cmp.Compare(b.Host, c.Host))
 }
 
-// HostText is the spelling of an address in Apache's logs, which is also the only one that
-// its authorizer matches: IPv6 in full and without leading zeros.
+// HostText formats an address as Apache Kafka does in its logs, which is also the only form that its authorizer matches.
+// IPv6 addresses have all eight groups, without leading zeros.
 func HostText(host netip.Addr) string {
 	host = host.Unmap()
 	if !host.Is6() {

@@ -27,7 +27,7 @@ type Cache struct {
 	who      auth.Principal
 	host     netip.Addr
 	slots    []cached
-	missed   int // since the last growth or reset
+	missed   int // cache misses since the last growth or reset
 	hand     int
 }
 
@@ -38,7 +38,7 @@ type cached struct {
 	decision Decision
 }
 
-// Authorize is a.Authorize, from the cache if it can.
+// Authorize is like a.Authorize, but returns a cached decision if there is one.
 func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.Addr, op Operation, resource Resource) Decision {
 	s := a.snapshot.Load()
 	if len(resource.Name) > cacheNameMax {
@@ -67,7 +67,7 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	return d
 }
 
-// set returns the slots that a hash chooses; none before the first decision is stored.
+// set returns the slots for a hash, or nil before the first decision is stored.
 func (c *Cache) set(hash uint64) []cached {
 	if len(c.slots) == 0 {
 		return nil

@@ -33,7 +33,7 @@ type Decision struct {
 	// only reports.
 	DryRun  bool
 	Reason  Reason
-	Binding *Binding // what matched, for MatchingACL
+	Binding *Binding // the ACL that matched, if Reason is MatchingACL
 	// Covered is true if an ACL covers the resource, even if none matches. AuthorizeAny sets it
 	// on a refusal without checking.
 	Covered bool
@@ -85,7 +85,7 @@ type Action struct {
 	Operation Operation
 	Resource  Resource
 	API       string // Kafka's name of the request: ListOffsets
-	RefCount  int    // how many items of the request need the answer
+	RefCount  int    // number of items in the request that this decision covers
 }
 
 // AppendLog appends the line that Apache's kafka.authorizer.logger writes about a decision.
@@ -111,7 +111,7 @@ func (a *Action) AppendLog(dst []byte, d Decision) []byte {
 	return appendEscaped(dst, d.Rule())
 }
 
-// appendEscaped appends text with what is not printable, and what is not UTF-8, as escapes.
+// appendEscaped appends text, escaping unprintable characters and invalid UTF-8.
 func appendEscaped(dst []byte, text string) []byte {
 	for _, c := range text {
 		if !strconv.IsPrint(c) || c == '\ufffd' {
@@ -124,8 +124,8 @@ func appendEscaped(dst []byte, text string) []byte {
 	return dst
 }
 
-// GrantCommand is the command that would allow what d refuses: the ACL to add, or the
-// denial to remove. It is empty when nothing is refused.
+// GrantCommand returns the command that would allow what d refuses, by adding an ACL or removing a denial. It returns "" if
+// d refuses nothing.
 func (a *Action) GrantCommand(d Decision) string {
 	if !d.Refused() {
 		return ""
@@ -184,8 +184,8 @@ func (b *Binding) command(verb, more string) string {
 	return s.String()
 }
 
-// ShellQuote writes a word of a POSIX shell's command line; one that is not all printable in
-// the $'…' form that bash and POSIX 2024 read.
+// ShellQuote quotes a word for a POSIX shell's command line. A word with unprintable characters gets the $'…' form, which
+// bash and POSIX 2024 understand.
 func ShellQuote(word string) string {
 	plain, control := word != "", false
 	for _, c := range word {

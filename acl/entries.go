@@ -18,14 +18,14 @@ type edit struct{ _ byte }
 // rule is an ACL in the index.
 type rule struct {
 	Binding
-	host host        // of Binding, parsed
-	used atomic.Bool // it has decided something
+	host host        // Binding.Host, parsed
+	used atomic.Bool // the ACL has determined at least one decision
 }
 
 // cell is all ACLs of one pattern, principal and host. It is immutable.
 type cell struct {
 	allow uint32 // bit n: operation n is allowed, implied ones included
-	exact uint32 // the same without implied ones
+	exact uint32 // like the field allow, but without implied operations
 	deny  uint32
 	rules []*rule
 }
@@ -43,7 +43,7 @@ func newCell(rules []*rule) cell {
 	return c
 }
 
-// deciding returns the first ACL of the cell with the permission for the operation.
+// deciding returns the first ACL in the cell that gives the permission p for the operation.
 func (c *cell) deciding(p Permission, op Operation) *rule {
 	for _, r := range c.rules {
 		if r.Permission == p && (r.Operation.exact()|r.Operation.impliedBy(p))&(1<<op) != 0 {
@@ -60,14 +60,14 @@ func (op Operation) impliedBy(p Permission) uint32 {
 	return 0
 }
 
-// grants is what one principal has on one pattern.
+// grants holds the ACLs of one principal for one resource pattern.
 type grants struct {
 	edit     *edit
 	who      auth.Principal
-	any      cell                 // host *
+	any      cell                 // ACLs for the host *
 	hosts    map[netip.Addr]*cell // nil if there is none
 	networks []network            // no two are the same
-	inert    []*rule              // with an invalid host: they match no client, but still cover the resource
+	inert    []*rule              // ACLs with an invalid host: they match no client, but still cover the resource
 }
 
 // network is all ACLs of one pattern, principal and network. It is immutable.
@@ -80,7 +80,7 @@ func (g *grants) empty() bool {
 	return len(g.any.rules) == 0 && len(g.hosts) == 0 && len(g.networks) == 0 && len(g.inert) == 0
 }
 
-// rulesOf returns the ACLs that have the host.
+// rulesOf returns the ACLs for the given host.
 func (g *grants) rulesOf(h *host) []*rule {
 	switch {
 	case h.every:
@@ -171,7 +171,7 @@ const fewPrincipals = 8
 type entries struct {
 	edit *edit
 	few  []*grants
-	many map[auth.Principal]*grants // instead of few, past fewPrincipals
+	many map[auth.Principal]*grants // replaces the list when there are more than fewPrincipals
 }
 
 func (e *entries) get(who auth.Principal) *grants {

@@ -11,7 +11,7 @@ import (
 type Filter struct {
 	ResourceType ResourceType
 	ResourceName *string
-	PatternType  PatternType // MatchPattern: whatever covers the name
+	PatternType  PatternType // MatchPattern selects every pattern that covers the name
 	Principal    *string
 	Host         *string
 	Operation    Operation
@@ -32,8 +32,8 @@ func (f *Filter) Validate() error {
 	return nil
 }
 
-// Matches reports whether the filter selects b. A principal User:* in a filter selects only
-// ACLs that are written so.
+// Matches reports whether the filter selects b. User:* in a filter is not a wildcard: it selects only ACLs whose principal
+// is literally User:*.
 func (f *Filter) Matches(b *Binding) bool {
 	if f.ResourceType != AnyResource && f.ResourceType != b.ResourceType ||
 		f.Principal != nil && *f.Principal != b.Principal || f.Host != nil && *f.Host != b.Host ||

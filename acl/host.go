@@ -12,10 +12,9 @@ type host struct {
 	network netip.Prefix // valid for a network, masked
 }
 
-// parseHost parses the host of an ACL: *, an address, or as of Kafka 4.4 a network such as
-// 10.0.0.0/8, whose bits behind the prefix are ignored. Apache compares addresses as text, in
-// Java's full spelling of IPv6 (0:0:0:0:0:0:0:1); here all spellings of an address are equal.
-// Anything else, such as a host name, matches no client, as on Apache.
+// parseHost parses the host of an ACL: *, an address, or, as of Kafka 4.4, a network such as 10.0.0.0/8, whose host bits are
+// ignored. Apache Kafka compares addresses as text, in Java's full form for IPv6 (0:0:0:0:0:0:0:1); here all forms of an
+// address are equal. Anything else, such as a host name, matches no client, as in Apache Kafka.
 func parseHost(text string) (h host, ok bool) {
 	if text == Wildcard {
 		return host{every: true}, true
@@ -31,7 +30,7 @@ func parseHost(text string) (h host, ok bool) {
 	return host{address: address.Unmap()}, err == nil
 }
 
-// matches reports whether the ACL is for clients of an address, which is unmapped.
+// matches reports whether the host matches a client's address. The caller must have called Unmap on the address.
 func (h *host) matches(client netip.Addr) bool {
 	switch {
 	case h.every:
@@ -42,7 +41,7 @@ func (h *host) matches(client netip.Addr) bool {
 	return h.address.IsValid() && h.address == client
 }
 
-// includes reports whether all clients of the other host are clients of h.
+// includes reports whether h matches every address that the other host matches.
 func (h *host) includes(other *host) bool {
 	switch {
 	case h.every:

@@ -7,9 +7,9 @@ import (
 
 // Finding is one thing about an ACL that its author may not want.
 type Finding struct {
-	Kind    string // one word, of those below
+	Kind    string // one of the constants below
 	Binding *Binding
-	Other   *Binding // the ACL that makes it so, if one does
+	Other   *Binding // the ACL that causes the finding, if any
 	Text    string
 }
 
@@ -22,12 +22,12 @@ const (
 	Misfit     = "misfit"     // the operation means nothing on the resource
 	Homeless   = "homeless"   // it is for a topic that does not exist
 	Incomplete = "incomplete" // it needs a second ACL to be of use
-	Idle       = "unused"     // it has decided nothing
+	Idle       = "unused"     // it has never determined a decision
 )
 
-// LintOptions say what Lint knows besides the ACLs.
+// LintOptions give Lint information beyond the ACLs themselves.
 type LintOptions struct {
-	// TopicExists, if set, is asked for literal topics.
+	// TopicExists, if set, is called for the topic of each literal topic ACL.
 	TopicExists func(name string) bool
 }
 
@@ -115,10 +115,10 @@ func (s *Snapshot) shadow(b *Binding) *Binding {
 		}
 		isSame := c.Permission == b.Permission && c.PatternType == b.PatternType && c.ResourceName == b.ResourceName && b.includes(c)
 		if isSame && b.Compare(c) < 0 {
-			continue // one of two ACLs that do the same has to stay
+			continue // of two equivalent ACLs, report only one
 		}
 		if c.Permission == Deny && b.Permission == Allow && c.Operation != All && b.Operation.implied() != 0 {
-			continue // what b implies is left
+			continue // b still allows the operations that it implies
 		}
 		if c.Permission == b.Permission || c.Permission == Deny {
 			return c
@@ -127,7 +127,7 @@ func (s *Snapshot) shadow(b *Binding) *Binding {
 	return nil
 }
 
-// includes reports whether c applies wherever b does. Both cover b's name.
+// includes reports whether c applies wherever b does. The caller has checked that c's pattern covers b's name.
 func (c *Binding) includes(b *Binding) bool {
 	wide, _ := parseHost(c.Host)
 	narrow, _ := parseHost(b.Host)

@@ -35,8 +35,8 @@ func (t ResourceType) Denied() protocol.ErrorCode {
 	}
 }
 
-// Operations returns the operations that make sense on the type, which are those that
-// an authorized-operations field reports (as 4.x has them).
+// Operations returns the operations that apply to the resource type. They are the ones that an authorized-operations field
+// reports in Kafka 4.x.
 func (t ResourceType) Operations() []Operation {
 	switch t {
 	case TopicResource:
@@ -59,13 +59,13 @@ func (t ResourceType) Operations() []Operation {
 // PatternType is the way in which the name in an ACL covers the names of resources.
 type PatternType int8
 
-// The pattern types. Any and Match stand in filters only.
+// The pattern types. AnyPattern and MatchPattern occur only in filters.
 const (
 	UnknownPattern PatternType = 0
 	AnyPattern     PatternType = 1 // literal or prefixed
-	MatchPattern   PatternType = 2 // whatever covers the name
-	Literal        PatternType = 3 // the very name; the literal name * covers every name
-	Prefixed       PatternType = 4 // names that begin so; * is a character like others
+	MatchPattern   PatternType = 2 // every pattern that covers the name
+	Literal        PatternType = 3 // exactly this name; the literal name * covers every name
+	Prefixed       PatternType = 4 // names with this prefix; * has no special meaning
 )
 
 // Operation is what a client wants to do to a resource, with Kafka's codes.
@@ -93,7 +93,7 @@ const (
 	operationCount = 16
 )
 
-// implied are the operations that an ALLOW of op also allows. A DENY implies nothing.
+// implied returns the bit set of the operations that an ALLOW of op also allows. A DENY implies nothing.
 func (op Operation) implied() uint32 {
 	switch op {
 	case Read, Write, Delete, Alter:
@@ -105,7 +105,7 @@ func (op Operation) implied() uint32 {
 	}
 }
 
-// exact is the set of the operations that an ACL for op names: itself, or all.
+// exact returns the bit set of the operations that an ACL for op names: op itself, or every operation for All.
 func (op Operation) exact() uint32 {
 	switch {
 	case op == All:

@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// names of one kind of number, in order. Kafka has two spellings: TOPIC in requests of
-// the Java client and in its log, Topic in its tools and in ZooKeeper.
+// names lists the names of an enumeration, indexed by value. Kafka has two spellings: TOPIC in the Java client and in its
+// log, and Topic in its tools and in ZooKeeper.
 type names []string
 
 var (
@@ -95,7 +95,7 @@ func (r Resource) String() string { return r.Type.Name() + ":" + Literal.String(
 func parsePrincipal(text string) (auth.Principal, bool) {
 	kind, name, ok := strings.Cut(text, ":")
 	if !ok {
-		// Keeps apart what never matches: no principal of a connection has no type.
+		// The empty type ensures that this never matches, because every connection's principal has a type.
 		return auth.Principal{Name: text}, false
 	}
 	return auth.Principal{Type: kind, Name: name}, true

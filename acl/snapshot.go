@@ -21,7 +21,7 @@ type Snapshot struct {
 // typeIndex is the ACLs of one resource type.
 type typeIndex struct {
 	root     *node    // nil if there is none
-	wildcard *entries // of the literal name *
+	wildcard *entries // ACLs for the literal name *
 	// byPrincipal has the same ACLs by principal, for decisions about any resource of the type.
 	// A change copies only the shard of its principal.
 	byPrincipal *[principalShards]*shard
@@ -98,7 +98,7 @@ func (s *Snapshot) change(ed *edit, b Binding, remove bool) {
 	r := &rule{Binding: b}
 	r.host, _ = parseHost(b.Host)
 	if t.entries(&b).get(who).has(r) != remove {
-		return // there already, or gone already
+		return // nothing to do: already added, or already removed
 	}
 	if remove {
 		s.count--
@@ -249,8 +249,7 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 	return covering
 }
 
-// Unused returns the ACLs that have decided nothing since they were added, or since this
-// process has known them.
+// Unused returns the ACLs that have not determined any decision since they were added or since this process started.
 func (s *Snapshot) Unused() []*Binding {
 	var unused []*Binding
 	for r := range s.rules() {
@@ -266,7 +265,7 @@ func (s *Snapshot) Unused() []*Binding {
 type question struct {
 	who     auth.Principal
 	host    netip.Addr
-	network netip.Addr // host without its zone: no network contains an address that has one
+	network netip.Addr // the address without its zone, because no network contains an address that has one
 	op      Operation
 	groups  []auth.Principal
 }
@@ -279,7 +278,7 @@ var everybody = auth.Principal{Type: "User", Name: "*"}
 type walk struct {
 	at    *node
 	rest  string
-	last  bool // the prefixed entries of at are done: next are its literal ones, or its child
+	last  bool // true once the prefixed entries of the current node have been visited
 	found *entries
 }
 
@@ -318,7 +317,7 @@ func (w *walk) next() bool {
 	return false
 }
 
-// indexByte is strings.IndexByte for the few bytes that most nodes have.
+// indexByte is like strings.IndexByte, but meant for the very short index strings that most nodes have.
 func indexByte(s string, c byte) int {
 	for i := range len(s) {
 		if s[i] == c {
@@ -418,8 +417,8 @@ func (v *verdict) cell(c *cell) bool {
 	return false
 }
 
-// decideAny decides whether the operation is allowed on at least one name of type t. It is if
-// there is an ALLOW whose pattern no DENY covers completely. Implied operations do not count.
+// decideAny decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
+// whose pattern no DENY covers completely. Implied operations do not count.
 func (s *Snapshot) decideAny(q *question, t ResourceType) Decision {
 	if t <= AnyResource || t >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}

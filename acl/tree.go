@@ -64,8 +64,8 @@ func (n *node) with(ed *edit, name string, r *rule, remove bool) *node {
 	return n.tidy(ed)
 }
 
-// tidy removes n if it is no longer needed, which is if it has no ACLs and at most one child. It
-// then returns nil, or the child with the labels of both joined. The root always stays.
+// tidy removes n if it has no ACLs and at most one child. It then returns nil, or the child with both labels joined. The
+// root is never removed.
 func (n *node) tidy(ed *edit) *node {
 	if n.label == "" || n.literal != nil || n.prefixed != nil || len(n.children) > 1 {
 		return n
