@@ -28,7 +28,7 @@ const (
 	LogAppendTime TimestampType = 1
 )
 
-// Sizes and places in a magic 2 record batch. All integers are big-endian.
+// Sizes and positions in a magic 2 record batch. All integers are big-endian.
 //
 //	 0 base offset            8    outside the CRC, set by the broker
 //	 8 batch length           4    of everything after itself
@@ -47,7 +47,7 @@ const (
 const (
 	BatchOverhead     = 61 // header bytes of a magic 2 batch
 	BatchLogOverhead  = 12 // base offset and batch length, common to all magics
-	BatchMagicPos     = 16 // place of the magic byte, common to all magics
+	BatchMagicPos     = 16 // position of the magic byte, common to all magics
 	batchLengthPos    = 8
 	batchEpochPos     = 12
 	batchCRCPos       = 17
@@ -80,11 +80,10 @@ var (
 	ErrBatchCRC       = errors.New("record batch checksum does not match")
 )
 
-// RecordBatch is the header of a magic 2 record batch, parsed, over the bytes it came
-// from. The records themselves stay bytes.
+// RecordBatch is the parsed header of a magic 2 record batch. The records themselves are not parsed.
 type RecordBatch struct {
 	BaseOffset      int64
-	Length          int32 // of everything after the length field
+	Length          int32 // size of everything after the length field
 	LeaderEpoch     int32
 	Magic           int8
 	CRC             uint32

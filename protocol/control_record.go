@@ -47,8 +47,8 @@ type EndTxnMarker struct {
 	CoordinatorEpoch int32
 }
 
-// Sizes of the key (version 2, type 2) of control records and of the value (version 2,
-// coordinator epoch 4) of end markers, version 0. Later versions may only append.
+// Sizes in version 0 of a control record's key (2 bytes of version, 2 of type) and of an end marker's value (2 bytes of
+// version, 4 of coordinator epoch). Later versions may only append fields.
 const (
 	controlKeySize   = 4
 	endTxnMarkerSize = 6
@@ -87,8 +87,8 @@ func ParseEndTxnMarker(key, value []byte) (EndTxnMarker, error) {
 	}, nil
 }
 
-// AppendEndTxnBatch appends the control batch that ends a transaction of producerID to
-// dst. It takes one offset, which the log assigns as it does any batch's.
+// AppendEndTxnBatch appends the control batch that ends a transaction of producerID to dst. The batch takes one offset,
+// which the log assigns as for any other batch.
 func AppendEndTxnBatch(dst []byte, producerID int64, producerEpoch int16, timestampMs int64, marker EndTxnMarker) []byte {
 	var key [controlKeySize]byte
 	var value [endTxnMarkerSize]byte

@@ -145,9 +145,9 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 	}
 	c.set = set
 	if count == 0 || lastOffset < fromOffset {
-		return dst, nil // compaction has removed the records from fromOffset on
+		return dst, nil // compaction has removed all records at or after fromOffset
 	}
-	// Write the wrapper with an empty value first, then the value behind it, and then correct the sizes.
+	// Write the wrapper with an empty value, append the compressed value, and then correct the sizes.
 	start := len(dst)
 	dst = appendMessage(dst, toMagic, attributes|byte(codec), lastOffset, maxTimestamp, nil, []byte{})
 	value := len(dst)
@@ -165,7 +165,7 @@ func appendMessage(b []byte, magic int8, attributes byte, offset, timestamp int6
 	start := len(b)
 	be := binary.BigEndian
 	b = be.AppendUint64(b, uint64(offset))
-	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0) // size and CRC, by finishMessage
+	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0) // size and CRC, filled in by finishMessage
 	b = append(b, byte(magic), attributes)
 	if magic == 1 {
 		b = be.AppendUint64(b, uint64(timestamp))
@@ -176,7 +176,7 @@ func appendMessage(b []byte, magic int8, attributes byte, offset, timestamp int6
 	return b
 }
 
-// finishMessage sets size and CRC of the message that b is.
+// finishMessage sets the size and the CRC of the message in b.
 func finishMessage(b []byte) {
 	binary.BigEndian.PutUint32(b[batchLengthPos:], uint32(len(b)-BatchLogOverhead))
 	binary.BigEndian.PutUint32(b[messageCRCPos:], crc32.ChecksumIEEE(b[BatchMagicPos:]))

@@ -6,7 +6,6 @@
 // Bytes that come in here are untrusted: every parser checks lengths and counts against
 // the bytes that are there before it allocates, and refuses with an error, never a panic.
 //
-// Below it are only the standard library, kmsg and kerr; the codecs are in protocol/compress,
-// the request schemas and the bounded walk that precedes kmsg's decoders in
-// protocol/schema.
+// This package depends only on the standard library, kmsg, kerr and its own sub-packages. The codecs are in
+// protocol/compress. The request schemas, and the check that runs before kmsg's decoders, are in protocol/schema.
 package protocol

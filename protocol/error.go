@@ -7,9 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ErrorCode is a Kafka error code as it stands on the wire. The zero value, None, is
-// success. Every other code is an error in Go's sense too, so that a core can return
-// ErrUnknownTopicOrPartition and a test can ask errors.Is for it.
+// ErrorCode is a Kafka error code as it appears on the wire. The zero value, None, is success. Every other code is also a Go
+// error, so that a function can return ErrUnknownTopicOrPartition and a caller can test for it with errors.Is.
 type ErrorCode int16
 
 // Error returns Kafka's name of the code, e.g. "UNKNOWN_TOPIC_OR_PARTITION".
@@ -26,8 +25,8 @@ func (c ErrorCode) Error() string {
 	return fmt.Sprintf("ERROR_CODE_%d", int16(c))
 }
 
-// Retriable reports whether the Java client retries the code by itself. For some codes franz-go, which kerr is from,
-// does not do the same.
+// Retriable reports whether the Java client retries the code by itself. For a few codes this differs from the table in
+// franz-go's kerr package.
 func (c ErrorCode) Retriable() bool {
 	switch c {
 	case None, ErrBrokerNotAvailable:
@@ -45,8 +44,8 @@ type Error struct {
 	Message string
 }
 
-// messageMaxBytes bounds the message of an error. Messages quote names as clients sent
-// them, which may have 32,767 bytes, and no string of an answer can be longer than that.
+// messageMaxBytes limits the message of an error. Messages quote names that clients sent, which can be up to 32,767 bytes
+// long. That is also the limit for any string in a response, so an uncut message might not fit.
 const messageMaxBytes = 4096
 
 // Errorf makes an *Error of code with a formatted message, which is cut where it is too
@@ -55,7 +54,7 @@ func Errorf(code ErrorCode, format string, args ...any) *Error {
 	return &Error{Code: code, Message: CutMessage(fmt.Sprintf(format, args...))}
 }
 
-// CutMessage returns the message of an error as it may stand in an answer.
+// CutMessage truncates an error message to a length that fits in a response.
 func CutMessage(message string) string {
 	if len(message) <= messageMaxBytes {
 		return message

@@ -11,19 +11,19 @@ import (
 // FetchRequest, key 1, v0-v18 (KIP-74, KIP-227, KIP-320, KIP-392, KIP-516, KIP-903). Names and ids are views into the
 // decoded body and are valid as long as the body is. Fields that a version lacks have Apache Kafka's default.
 //
-// A FetchRequest can be used for one body after the other. It keeps its slices, so that decoding soon allocates
+// A FetchRequest can be reused for many bodies. It keeps its slices, so after the first few requests decoding allocates
 // nothing.
 type FetchRequest struct {
 	Version        int16
 	ClusterID      []byte // v12+, tagged; nil if null or absent
-	ReplicaID      int32  // -1 for a consumer; from v15 on out of the tagged replica state
+	ReplicaID      int32  // -1 for a consumer; since v15 taken from the tagged replica state
 	ReplicaEpoch   int64  // v15+, -1 if unknown
 	MaxWaitMs      int32
 	MinBytes       int32
-	MaxBytes       int32 // v3+, 2147483647 below
+	MaxBytes       int32 // v3+; 2147483647 in older versions
 	IsolationLevel int8  // v4+; 0 read uncommitted, 1 read committed
 	SessionID      int32 // v7+
-	SessionEpoch   int32 // v7+, -1 below: no session
+	SessionEpoch   int32 // v7+; -1 (no session) in older versions
 	Topics         []FetchTopic
 	Forgotten      []ForgottenTopic // v7+
 	RackID         []byte           // v11+
@@ -44,12 +44,12 @@ type FetchTopic struct {
 // FetchPartition says from where to read one partition.
 type FetchPartition struct {
 	Partition          int32
-	CurrentLeaderEpoch int32 // v9+, -1 unchecked
+	CurrentLeaderEpoch int32 // v9+; -1 disables the epoch check
 	FetchOffset        int64
 	LastFetchedEpoch   int32 // v12+, -1 if there is none
 	PartitionMaxBytes  int32
-	LogStartOffset     int64 // v5+, of a follower; -1
-	HighWatermark      int64 // v18+, tagged, of a follower; 9223372036854775807 if it does not say
+	LogStartOffset     int64 // v5+, sent by followers; otherwise -1
+	HighWatermark      int64 // v18+, tagged, sent by followers; math.MaxInt64 if absent
 	ReplicaDirectoryID UUID  // v17+, tagged, of a follower
 }
 
@@ -166,7 +166,7 @@ func (r *FetchRequest) decodePartition(b *Reader, p *FetchPartition) {
 			p.ReplicaDirectoryID = value.UUID()
 		case tag == 1 && r.Version >= 18:
 			p.HighWatermark = value.Int64()
-		case tag <= 1: // newer than the version, which Apache refuses
+		case tag <= 1: // the tag is newer than the request version, which Apache refuses
 			b.fail(ErrMalformed)
 		default:
 			continue
@@ -211,7 +211,7 @@ func (r *FetchRequest) decodeTags(b *Reader) {
 			r.ReplicaID = value.Int32()
 			r.ReplicaEpoch = value.Int64()
 			value.SkipTags()
-		case tag == 1: // newer than the version, which Apache refuses
+		case tag == 1: // the tag is newer than the request version, which Apache refuses
 			b.fail(ErrMalformed)
 		default:
 			continue

@@ -13,7 +13,7 @@ import (
 //
 //	frame size, header, ... records length | records of the first partition | ...
 //
-// and returns the position of each gap, so that the session can write bytes and regions in turn.
+// and returns the position of each gap, so that the connection can alternate between writing bytes and file regions.
 type FetchResponse struct {
 	ThrottleMs    int32          // v1+
 	ErrorCode     ErrorCode      // v7+
@@ -24,8 +24,8 @@ type FetchResponse struct {
 	Partitions []FetchResponsePartition // of all topics, in order
 }
 
-// FetchResponseTopic is one topic of a FetchResponse, answered for the next
-// PartitionCount elements of its Partitions.
+// FetchResponseTopic is one topic of a FetchResponse. Its partitions are the next PartitionCount elements of
+// FetchResponse.Partitions.
 type FetchResponseTopic struct {
 	Name           string // v0-v12
 	ID             UUID   // v13+
@@ -39,7 +39,7 @@ type FetchResponsePartition struct {
 	HighWatermark        int64                // -1 on error
 	LastStableOffset     int64                // v4+, -1 on error
 	LogStartOffset       int64                // v5+, -1 on error
-	AbortedTransactions  []AbortedTransaction // v4+; nil is null, as read uncommitted gets it
+	AbortedTransactions  []AbortedTransaction // v4+; nil is sent as null, which is what read_uncommitted gets
 	PreferredReadReplica int32                // v11+, -1 for none
 	RecordsSize          int                  // bytes that follow in place of the records; -1 is null
 	DivergingEpoch       *EpochEndOffset      // v12+, tagged, not sent if nil
@@ -47,8 +47,8 @@ type FetchResponsePartition struct {
 	SnapshotID           *SnapshotID          // v12+, tagged, not sent if nil
 }
 
-// AbortedTransaction is a producer whose records from an offset on, up to its next abort
-// marker, a read committed consumer must drop.
+// AbortedTransaction identifies records that a read_committed consumer must drop: those of the producer from FirstOffset up
+// to its next abort marker.
 type AbortedTransaction struct {
 	ProducerID  int64
 	FirstOffset int64
@@ -69,7 +69,7 @@ type SnapshotID struct {
 // RecordsGap is a place in an encoded FetchResponse where records belong.
 type RecordsGap struct {
 	Partition int // index in FetchResponse.Partitions
-	Pos       int // the records come before the byte of dst at this place
+	Pos       int // the records go before dst[Pos]
 	Size      int // never 0
 }
 
@@ -85,9 +85,8 @@ func (r *FetchResponse) AddTopic(name string, id UUID) {
 	r.Topics = append(r.Topics, FetchResponseTopic{Name: name, ID: id})
 }
 
-// AddPartition adds a partition to the topic added last and returns it for the caller to
-// fill, all offsets and the preferred replica being -1, the records empty. The pointer
-// holds until the next AddPartition.
+// AddPartition adds a partition to the last added topic and returns it for the caller to fill in. All offsets and the
+// preferred replica start as -1, and the records as empty. The pointer is valid until the next AddPartition.
 func (r *FetchResponse) AddPartition(partition int32) *FetchResponsePartition {
 	r.Topics[len(r.Topics)-1].PartitionCount++
 	r.Partitions = append(r.Partitions, FetchResponsePartition{
@@ -96,7 +95,7 @@ func (r *FetchResponse) AddPartition(partition int32) *FetchResponsePartition {
 	return &r.Partitions[len(r.Partitions)-1]
 }
 
-// Size returns the size of the body and, in it, of the records.
+// Size returns the size of the body including the records, and the size of the records alone.
 func (r *FetchResponse) Size(version int16) (size, recordsSize int) {
 	flexible := version >= 12
 	size = lengthSize(flexible, len(r.Topics))
@@ -168,9 +167,9 @@ func (p *FetchResponsePartition) size(version int16) int {
 	return n
 }
 
-// AppendFrame appends frame size, response header and body, without the records, to dst.
-// The frame size counts the records. It appends to gaps where they belong, in ascending
-// order; positions count from the beginning of dst.
+// AppendFrame appends the frame size, the response header and the body, without the records, to dst. The frame size includes
+// the records. For each partition with records it appends a RecordsGap to gaps, in ascending order. Positions are relative
+// to the start of dst.
 //
 // Records of more than 2 GiB in all cannot be framed, which is an error.
 func (r *FetchResponse) AppendFrame(dst []byte, gaps []RecordsGap, version int16, correlationID int32) ([]byte, []RecordsGap, error) {
@@ -225,7 +224,7 @@ func (r *FetchResponse) AppendTo(dst []byte, gaps []RecordsGap, version int16) (
 	return dst, gaps
 }
 
-// appendBefore appends what stands before the records, their length included.
+// appendBefore appends the fields that precede the records, including the records' length.
 func (p *FetchResponsePartition) appendBefore(dst []byte, version int16) []byte {
 	be := binary.BigEndian
 	flexible := version >= 12
@@ -260,7 +259,7 @@ func (p *FetchResponsePartition) appendBefore(dst []byte, version int16) []byte 
 
 const epochTagSize = 2 + 4 + 8 + 1
 
-// appendAfter appends what stands behind the records: the tag section.
+// appendAfter appends the tag section, which follows the records.
 func (p *FetchResponsePartition) appendAfter(dst []byte, version int16) []byte {
 	be := binary.BigEndian
 	if version < 12 {

@@ -18,15 +18,15 @@ type RequestHeader struct {
 	Version       int16
 	CorrelationID int32
 	ClientID      []byte // a view into the frame; empty if null or absent
-	BodyPos       int    // place in the frame at which the body begins
+	BodyPos       int    // position in the frame at which the body begins
 }
 
 // ParseRequestHeader reads the header at the start of a frame (without the four bytes of its size). The version of the
 // header depends on key and version of the request: 0, without a client id, for ControlledShutdown v0; 2, with tagged
 // fields, for flexible versions, including later ones that this broker does not know; 1 otherwise.
 //
-// It does not check that the version is one we serve: an ApiVersions request of any
-// version gets an answer. After ErrUnknownAPI key, version and correlation id are set.
+// It does not check that the version is supported, because an ApiVersions request of any version gets an answer. With
+// ErrUnknownAPI, the key, the version and the correlation id are still set.
 func ParseRequestHeader(frame []byte) (RequestHeader, error) {
 	r := NewReader(frame)
 	h := RequestHeader{Key: r.Int16(), Version: r.Int16(), CorrelationID: r.Int32()}
@@ -70,9 +70,9 @@ func AppendRequestHeader(dst []byte, h *RequestHeader) []byte {
 	return dst
 }
 
-// AppendResponseHeader appends the header of a response to a request of that key and
-// version: the correlation id, and an empty tag section if the version is flexible. The
-// ApiVersions response never has one, so that a client can read it before it knows us.
+// AppendResponseHeader appends the header of a response to a request of that key and version: the correlation id, and an
+// empty tag section if the version is flexible. The header of an ApiVersions response never has a tag section, so that a
+// client can parse it before it knows which versions the broker supports.
 func AppendResponseHeader(dst []byte, key, version int16, correlationID int32) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(correlationID))
 	if responseHeaderSize(key, version) > 4 {

@@ -1,17 +1,18 @@
 package protocol
 
-// freeMemory returns how much memory the records of a batch may always take if they must be in memory as a whole: 8
-// MiB, or eight times the size of the batch, which is admitted with its request.
+// freeMemory returns how much memory the decompressed records of a batch may take without a slot in largeTurns: 8 MiB or
+// eight times the size of the batch, whichever is larger. The batch's own size was already accounted for when its request
+// was admitted.
 func freeMemory(batchSize int) int { return max(8<<20, 8*batchSize) }
 
-// largeTurns holds a token for each batch whose records take more than that. A few kilobytes can become 100 MiB, so
-// only two such batches are in memory at a time, over all produce and fetch requests.
+// largeTurns is a semaphore with one slot (a "turn") for each batch whose records need more than freeMemory. A few kilobytes
+// can decompress to 100 MiB, so at most two such batches are in memory at a time, across all produce and fetch requests.
 //
-// A goroutine that holds a turn waits for no other resource: it takes its turn of package compress first.
+// A goroutine that holds a slot waits for no other resource: if it needs a slot in package compress, it takes that first.
 var largeTurns = make(chan struct{}, 2)
 
-// grown takes a turn if the records of the current compressed batch, or what is built from them, have grown to size
-// bytes and that is more than freeMemory allows. The turn lasts until giveTurn.
+// grown is called when the records of the current compressed batch, or the data built from them, have grown to size bytes.
+// If that exceeds freeMemory, it waits for a slot in largeTurns, which is held until giveTurn.
 func (buf *RecordsBuffer) grown(size int) {
 	h := &buf.reader.header
 	if !buf.turn && h.Codec() != CodecNone && size > freeMemory(h.Size()) {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// Sizes and places in a legacy message, magic 0 and 1. All integers are big-endian.
+// Sizes and positions in a legacy message, magic 0 and 1. All integers are big-endian.
 //
 //	 0 offset     8  of the message; of the last inner one if it wraps a set
 //	 8 size       4  of everything after itself
@@ -114,8 +114,7 @@ type message struct {
 
 func (m *message) codec() Codec { return Codec(m.attributes & attrCodecMask) }
 
-// compressCodec is the number compress has for the message's codec: magic 0 has an lz4 of
-// its own.
+// compressCodec returns package compress's number for the message's codec. Magic 0 uses its own variant of lz4.
 func compressCodec(magic int8, codec Codec) int8 {
 	if magic == 0 && codec == CodecLZ4 {
 		return compress.LZ4Legacy
@@ -123,8 +122,8 @@ func compressCodec(magic int8, codec Codec) int8 {
 	return int8(codec)
 }
 
-// parseMessage parses the message at the start of b. The error is io.EOF if b does not
-// hold it whole, which is how message sets may end.
+// parseMessage parses the message at the start of b. It returns io.EOF if b holds only part of a message, which is a valid
+// way for a message set to end.
 func parseMessage(b []byte) (message, error) {
 	var m message
 	if len(b) < BatchLogOverhead {
@@ -179,15 +178,15 @@ func sizedBytes(b []byte) (v, rest []byte, ok bool) {
 	return b[:length:length], b[length:], true
 }
 
-// legacyReader is the state of a walk through a legacy message.
+// legacyReader is the state of an iteration over the records of a legacy message.
 type legacyReader struct {
 	inner      bool  // the records are the messages of a decompressed set
-	checkCRC   bool  // of inner messages
+	checkCRC   bool  // verify the CRCs of inner messages
 	baseOffset int64 // added to inner offsets
 }
 
-// beginLegacy starts a walk through one message, which may wrap a set. The set is
-// decompressed as a whole, because only its last message tells the offset of the first.
+// beginLegacy starts an iteration over one message, which may wrap a compressed set. The set is decompressed as a whole,
+// because the offset of its first message can only be computed from the last one.
 func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 	r := &buf.reader
 	wrapper, err := parseMessage(b)

@@ -8,15 +8,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// ErrRequestMemory says that a request would decode into more memory than the caller
-// admitted for it.
+// ErrRequestMemory means that a decoded request would need more memory than the caller allowed.
 var ErrRequestMemory = errors.New("decoded request exceeds the admitted memory")
 
 // ProduceRequest, key 0, v0-v13 (KIP-98, KIP-467, KIP-516). Names, ids and records are views into the decoded body and
 // are valid as long as the body is.
 //
-// A ProduceRequest can be used for one body after the other. It keeps its topic and partition slices, so that decoding
-// soon allocates nothing.
+// A ProduceRequest can be reused for many bodies. It keeps its topic and partition slices, so after the first few requests
+// decoding allocates nothing.
 type ProduceRequest struct {
 	Version         int16
 	TransactionalID []byte // nil if null or below v3
@@ -27,8 +26,8 @@ type ProduceRequest struct {
 	partitions []ProducePartition // of all topics, in order
 }
 
-// ProduceTopic is one topic of a ProduceRequest. From v13 on it has an id and no name. To
-// find a topic by name without garbage, index a map with string(t.Name).
+// ProduceTopic is one topic of a ProduceRequest. From v13 on it has an id and no name. To look up a topic by name without
+// allocating, index a map with string(t.Name).
 type ProduceTopic struct {
 	Name       []byte
 	ID         UUID
@@ -40,10 +39,10 @@ type ProduceTopic struct {
 // ProducePartition is one partition's records.
 type ProducePartition struct {
 	Index   int32
-	Records []byte // nil if null, which Apache lets pass its decoder too
+	Records []byte // nil if null, which Apache's decoder accepts too
 }
 
-// keepElements is the most that a request's slices keep from one decode to the next.
+// keepElements is the largest capacity with which a request's slice is kept for the next decode.
 const keepElements = 1024
 
 // Decode reads a request body into r. It refuses the same bodies as schema.Check, and the error has the position. It

@@ -26,8 +26,8 @@ type ProduceResponse struct {
 	Partitions []ProduceResponsePartition // of all topics, in order
 }
 
-// ProduceResponseTopic is one topic of a ProduceResponse, answered for the next
-// PartitionCount elements of its Partitions.
+// ProduceResponseTopic is one topic of a ProduceResponse. Its partitions are the next PartitionCount elements of
+// ProduceResponse.Partitions.
 type ProduceResponseTopic struct {
 	Name           string // v0-v12
 	ID             UUID   // v13+
@@ -58,8 +58,8 @@ func (r *ProduceResponse) AddTopic(name string, id UUID) {
 	r.Topics = append(r.Topics, ProduceResponseTopic{Name: name, ID: id})
 }
 
-// AddPartition adds a partition to the topic added last and returns it for the caller to
-// fill, all offsets and times being -1. The pointer holds until the next AddPartition.
+// AddPartition adds a partition to the last added topic and returns it for the caller to fill in. All offsets and times
+// start as -1. The pointer is valid until the next AddPartition.
 func (r *ProduceResponse) AddPartition(index int32) *ProduceResponsePartition {
 	r.Topics[len(r.Topics)-1].PartitionCount++
 	r.Partitions = append(r.Partitions, ProduceResponsePartition{Index: index, BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: -1})

@@ -6,8 +6,7 @@ import (
 	"math"
 )
 
-// ErrTruncated says that a length, a count or a plain value points past the bytes that
-// are there.
+// ErrTruncated means that a length, a count or a value extends past the end of the input.
 var ErrTruncated = errors.New("bytes end before the value does")
 
 // ErrMalformed says that the bytes are there but cannot be what the schema wants: a null
@@ -34,7 +33,7 @@ func NewReader(b []byte) Reader { return Reader{b: b} }
 // Err returns the first failure, or nil.
 func (r *Reader) Err() error { return r.err }
 
-// Pos returns the place of the next unread byte, the end after a failure.
+// Pos returns the position of the next unread byte. After a failure it is the end of the input.
 func (r *Reader) Pos() int { return r.pos }
 
 // Remaining returns the number of unread bytes; none after a failure.
@@ -179,7 +178,7 @@ func (r *Reader) Bytes(flexible bool) []byte {
 	return b
 }
 
-// NullableBytes reads bytes or a record set; null is nil, nothing is empty but not nil.
+// NullableBytes reads bytes or a record set. Null is returned as nil, and a zero length as an empty, non-nil slice.
 func (r *Reader) NullableBytes(flexible bool) []byte {
 	b, _ := r.nullableBytes(flexible)
 	return b

@@ -29,7 +29,7 @@ type BatchOptions struct {
 	Transactional   bool
 	Control         bool
 	DeleteHorizonMs int64 // when compaction may drop the tombstones; 0 for none
-	AnyTimestamp    bool  // take negative timestamps, as a log may hold them
+	AnyTimestamp    bool  // accept negative timestamps, which an existing log may contain
 }
 
 // Errors of building batches: the format cannot hold the offset or timestamp of a record.
@@ -42,7 +42,7 @@ var (
 // keeps its scratch memory from batch to batch. One goroutine at a time may use it.
 type BatchBuilder struct {
 	opts  BatchOptions
-	dst   []byte // ends with the batch: a hole for its header, then records if not compressed
+	dst   []byte // ends with the batch: space for the header, then the records unless compressed
 	start int    // where in dst the batch starts
 
 	scratch       []byte // records to be compressed
@@ -69,17 +69,17 @@ func (w *BatchBuilder) Append(timestamp int64, key, value []byte, headers ...Hea
 	return w.AppendAt(w.lastOffset+1, timestamp, key, value, headers)
 }
 
-// AppendAt adds a record at an offset of the caller's, greater than the one before.
+// AppendAt adds a record at the given offset, which must be greater than the previous one.
 func (w *BatchBuilder) AppendAt(offset, timestamp int64, key, value []byte, headers []Header) error {
 	return w.append(offset, timestamp, key, value, headers, nil)
 }
 
-// AppendWalked adds a record from a walk, with its headers. The offset must be greater than the one before.
+// AppendWalked adds a record from WalkRecords, with its headers. The offset must be greater than the previous one.
 func (w *BatchBuilder) AppendWalked(offset int64, r *Record) error {
 	return w.append(offset, r.Timestamp, r.Key, r.Value, nil, r.rawHeaders)
 }
 
-// append adds a record with headers, or with rawHeaders as a walk found them.
+// append adds a record with either parsed headers or the encoded rawHeaders of an existing record.
 func (w *BatchBuilder) append(offset, timestamp int64, key, value []byte, headers []Header, rawHeaders []byte) error {
 	delta := offset - w.opts.BaseOffset
 	if offset <= w.lastOffset || delta < 0 || delta > math.MaxInt32 || w.count == math.MaxInt32 {
@@ -105,8 +105,8 @@ func (w *BatchBuilder) append(offset, timestamp int64, key, value []byte, header
 	return nil
 }
 
-// appendRecord appends a record in the form that parseRecord draws, with rawHeaders if
-// there are any.
+// appendRecord appends a record in the format described at parseRecord. If rawHeaders is not nil, it is used instead of
+// headers.
 func appendRecord(b []byte, offsetDelta int32, timestampDelta int64, key, value []byte, headers []Header, rawHeaders []byte) []byte {
 	size := 1 + varlongSize(timestampDelta) + varintSize(offsetDelta) + varbytesSize(key) + varbytesSize(value)
 	if rawHeaders != nil {
@@ -142,8 +142,7 @@ func (w *BatchBuilder) Count() int { return int(w.count) }
 // Size returns the size of the batch if it were finished now without compression.
 func (w *BatchBuilder) Size() int { return len(w.dst) - w.start + len(w.scratch) }
 
-// SetLastOffset makes the batch end at offset though its last record is an earlier one,
-// as compaction needs.
+// SetLastOffset sets the last offset of the batch to a value beyond its last record, as compaction requires.
 func (w *BatchBuilder) SetLastOffset(offset int64) { w.lastOffset = max(w.lastOffset, offset) }
 
 // Finish compresses, writes the header, and returns dst with the batch appended. Without
@@ -206,7 +205,7 @@ func (w *BatchBuilder) header(size int) RecordBatch {
 	return h
 }
 
-// putHeader writes h over the start of the whole batch b and sets the CRC of both.
+// putHeader writes h at the start of b, which holds the whole batch. It computes the CRC and stores it in both h and b.
 func (h *RecordBatch) putHeader(b []byte) {
 	h.AppendHeader(b[:0])
 	h.CRC = BatchCRC(b)
@@ -227,9 +226,8 @@ func AppendBatch(dst []byte, opts BatchOptions, records ...Record) ([]byte, erro
 	return w.Finish()
 }
 
-// AppendEmptyBatch appends a batch without records that keeps the offsets, producer,
-// epoch and max timestamp of h. Compaction leaves such a one where a producer's last
-// batch stood, so that its sequence is not forgotten.
+// AppendEmptyBatch appends a batch without records that keeps the offsets, producer, epoch and max timestamp of h.
+// Compaction replaces a producer's last batch with such a batch, so that the producer's sequence number is not lost.
 func AppendEmptyBatch(dst []byte, h *RecordBatch) []byte {
 	empty := *h
 	empty.Length = BatchOverhead - BatchLogOverhead

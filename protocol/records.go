@@ -20,23 +20,25 @@ type Header struct {
 // Record is one record of a batch, parsed. Its slices point into the batch or, if the batch was compressed, into a
 // RecordsBuffer. A callback that gets a Record must not use the slices after it has returned.
 type Record struct {
-	Offset     int64
-	Timestamp  int64 // the batch's max timestamp if its type is LogAppendTime; -1 for magic 0
-	Key        []byte
-	Value      []byte   // nil is null, a tombstone
-	Headers    []Header // for AppendBatch and from ReadRecords; a walk leaves them to AppendHeaders
-	Sequence   int32    // -1 without a producer id
-	Magic      int8     // of the record, which in a malformed set may differ from the wrapper's
-	Attributes int8     // no bit of it means anything in magic 2
-	SizeBytes  int32    // as it stands in the batch, decompressed, with its own length field
+	Offset    int64
+	Timestamp int64 // the batch's max timestamp if its type is LogAppendTime; -1 for magic 0
+	Key       []byte
+	Value     []byte // nil is null, a tombstone
+	// Headers is input to AppendBatch and is set by ReadRecords. After WalkRecords, use AppendHeaders instead.
+	Headers    []Header
+	Sequence   int32 // -1 without a producer id
+	Magic      int8  // of the record, which in a malformed set may differ from the wrapper's
+	Attributes int8  // unused in magic 2
+	SizeBytes  int32 // uncompressed size in the batch, including the length field
 
-	// rawHeaders is the checked header section as it is in the batch, count included; nil if there are no headers. A
-	// header can have two bytes there but takes 48 as a Header, so a small compressed batch could become gigabytes if
-	// every walk built the Headers.
+	// rawHeaders is the validated header section as it is encoded in the batch, including the count; nil if there are no
+	// headers. A header can be two bytes when encoded but takes 48 as a Header, so a small compressed batch could take
+	// gigabytes if WalkRecords always built the Headers.
 	rawHeaders []byte
 }
 
-// AppendHeaders appends the headers of a Record from a walk to dst. They point to the same memory as its other slices.
+// AppendHeaders appends the headers of a Record from WalkRecords to dst. They point into the same memory as the record's
+// other slices.
 func (r *Record) AppendHeaders(dst []Header) []Header {
 	if r.rawHeaders == nil {
 		return dst
@@ -57,8 +59,8 @@ func (r *Record) AppendHeaders(dst []Header) []Header {
 // before version 4.4.
 const DefaultMaxDecompressedBytes = 100 << 20
 
-// MaxDecompressedRecordBytes is the largest limit on a record of a compressed batch
-// (max.decompressed.message.bytes), and Kafka's default: none is larger.
+// MaxDecompressedRecordBytes is the largest allowed value of max.decompressed.message.bytes, which limits one record of a
+// compressed batch. It is also Kafka's default.
 const MaxDecompressedRecordBytes = 1<<31 - 9
 
 // Errors of walking records. A producer gets INVALID_RECORD for them, except for ErrDecompress, which is
@@ -68,25 +70,25 @@ var (
 	ErrDecompress       = errors.New("records cannot be decompressed")
 	ErrDecompressedSize = errors.New("records are larger than allowed when decompressed")
 
-	// ErrDecompressedRecord is one record that is larger than a ValidateSettings allows.
+	// ErrDecompressedRecord means that one record is larger than ValidateSettings.MaxRecordBytes.
 	ErrDecompressedRecord = errors.New("a record is larger than max.decompressed.message.bytes when decompressed")
 )
 
-// RecordsBuffer is the memory that walking records needs: the one Record that callbacks see, and a window onto
-// decompressed bytes. The zero value is ready. One goroutine at a time may use it. With a buffer that is reused,
-// walking allocates nothing.
+// RecordsBuffer is the memory needed for a walk, that is, an iteration over the records of a batch. It holds the one Record
+// that callbacks see, and a window of decompressed bytes. The zero value is ready to use. One goroutine at a time may use
+// it. If the buffer is reused, a walk allocates nothing.
 type RecordsBuffer struct {
 	// MaxDecompressedBytes bounds the decompressed size of one batch; 0 means
 	// DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
 
-	maxRecordBytes int // of a compressed batch, without its length field; 0 is no limit
+	maxRecordBytes int // limit per record of a compressed batch, without its length field; 0 is none
 
 	record Record
 	window []byte
 	spare  [1]byte
 	reader recordReader
-	turn   bool // this has one of largeTurns
+	turn   bool // true while this buffer holds a slot in largeTurns
 }
 
 // maxKeptWindow is the size of the largest window that a RecordsBuffer keeps when it goes back to the pool.
@@ -212,7 +214,7 @@ func (buf *RecordsBuffer) maxDecompressed() int {
 	return DefaultMaxDecompressedBytes
 }
 
-// end gives back what begin took.
+// end releases the decompressor and the references that begin set up.
 func (buf *RecordsBuffer) end() {
 	if buf.reader.source != nil {
 		buf.reader.source.Close()
@@ -250,7 +252,7 @@ func (buf *RecordsBuffer) next() (bool, error) {
 func (buf *RecordsBuffer) checkNothingLeft() error {
 	r := &buf.reader
 	if r.source != nil && len(r.rest) == 0 {
-		// Read into spare, because the record just parsed may lie in the window.
+		// Read into buf.spare, so as not to overwrite the record just parsed, which may be in the window.
 		for {
 			n, err := r.source.Read(buf.spare[:])
 			if n > 0 {
@@ -286,8 +288,8 @@ var (
 //	value length    varint, -1 is null; value
 //	header count    varint; per header key length, key, value length (-1 is null), value
 //
-// Every record of every produced batch passes here. The compiler does not inline uvarint,
-// so its frequent case, a single byte, is written out.
+// This function runs for every record of every produced batch. The compiler does not inline uvarint, so its common case, a
+// single byte, is inlined by hand.
 func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	size, n := uint32(0), 1
 	if len(b) > 0 && b[0] < 0x80 {
@@ -332,7 +334,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	b = b[n:]
 	buf.place(zigzag64(timestampDelta), zigzag(offsetDelta), whole)
 
-	// varbytes, twice, by hand.
+	// Read the key and the value. This is varbytes, inlined twice by hand.
 	var keySize uint32
 	n = 1
 	if len(b) > 0 && b[0] < 0x80 {

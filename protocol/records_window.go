@@ -71,8 +71,8 @@ func decompressError(err error) error {
 	return fmt.Errorf("%w: %w", ErrDecompress, err)
 }
 
-// skimLarge skips a record that is larger than the window. The record's length field takes n bytes and has the value
-// size. skimLarge keeps the fields that place sets, and whether there is a key.
+// skimLarge skips a record that is larger than the window. The record's length field is n bytes long, and size is its value.
+// skimLarge sets only the fields that RecordsBuffer.place sets, and whether the key is null.
 func (buf *RecordsBuffer) skimLarge(n, size int) error {
 	rec := &buf.record
 	buf.reader.rest = buf.reader.rest[n:]

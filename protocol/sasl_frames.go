@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// SASLHandshakeRequest, key 17, v0-v1 (KIP-12, KIP-152). After v0 the client sends its tokens as bare frames, after v1
-// in SASLAuthenticateRequests. The request comes before authentication, so it has a decoder of its own that allocates
-// nothing. The string is a view into the body.
+// SASLHandshakeRequest, key 17, v0-v1 (KIP-12, KIP-152). After a v0 handshake the client sends its tokens as bare frames;
+// after a v1 handshake it sends them in SASLAuthenticateRequests. The request comes before authentication, so it has a
+// decoder of its own that allocates nothing. The string is a view into the body.
 type SASLHandshakeRequest struct {
 	Mechanism []byte
 }

@@ -20,10 +20,10 @@ const (
 // ValidateSettings are the rules for produced records. They come from the request, the topic's settings and the
 // current time.
 type ValidateSettings struct {
-	Partition            TopicPartition // for messages only
-	RequestVersion       int16          // of Produce; below 3 any magic is welcome
+	Partition            TopicPartition // only for error messages
+	RequestVersion       int16          // Produce version; below 3 any magic is accepted
 	Origin               Origin
-	TargetCodec          Codec // CodecProducer keeps what came
+	TargetCodec          Codec // CodecProducer keeps the producer's codec
 	CodecLevel           int   // 0 is the codec's default
 	TimestampType        TimestampType
 	TimestampBeforeMaxMs int64 // message.timestamp.before.max.ms; math.MaxInt64 for no limit
@@ -92,9 +92,9 @@ type Validator struct {
 	// MaxDecompressedBytes bounds what the records of a batch may decompress to; 0 means
 	// DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
-	// SkipRecords skips the records of magic 2 batches that need no rewriting. Only the header and the CRC are checked
-	// then, so consumers can get records that a faulty producer has written. The records are always checked on
-	// compacted topics and on topics with a MaxRecordBytes.
+	// SkipRecords skips validating the individual records of magic 2 batches that need no rewriting. Only the header and the
+	// CRC are checked then, so consumers can receive malformed records from a faulty producer. The records are always
+	// checked on compacted topics and on topics with a MaxRecordBytes.
 	SkipRecords bool
 
 	buf      RecordsBuffer
@@ -102,23 +102,22 @@ type Validator struct {
 	producer Producer // passed to the builder
 	out      []byte   // memory of rewritten batches
 
-	// About the call under way.
+	// State of the current call.
 	targetCodec  Codec
 	maxTimestamp int64
-	count        int64 // of records, good ones
+	count        int64 // number of valid records
 	sequential   bool  // offsets count up from the base offset
 	errs         *recordErrors
 }
 
-// Validate checks records, and puts into r the bytes to append with offsets from
-// s.FirstOffset: the input itself, patched, if nothing more than its header must change.
-// Errors carry the code a Produce response gives: *Error, *InvalidRecordsError or *ShapeError.
-// r is empty then.
+// Validate checks records and stores in r the bytes to append, with offsets starting at s.FirstOffset. If only the batch
+// header has to change, these bytes are the input itself, patched in place. An error carries the code for the Produce
+// response and is an *Error, *InvalidRecordsError or *ShapeError. After an error r is empty.
 func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateResult) error {
 	err := v.validate(records, s, r)
 	if err != nil {
 		*r = ValidateResult{}
-		if fault.Is(err) { // its scratch memory may be in any state
+		if fault.Is(err) { // after a panic the scratch memory may be in any state
 			v.buf.giveTurn()
 			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes, SkipRecords: v.SkipRecords}
 		}
@@ -189,7 +188,7 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 func (v *Validator) finish() {
 	v.buf.trim()
 	v.errs = nil
-	v.builder.dst = nil // of a batch that failed
+	v.builder.dst = nil // still set if building a batch failed
 	if cap(v.builder.scratch) > maxKeptWindow {
 		v.builder.scratch = nil
 	}
@@ -206,8 +205,7 @@ func (v *Validator) trustHeader(h *RecordBatch, s *ValidateSettings) error {
 	return nil
 }
 
-// walk checks every record of the batch at the start of b, and with build adds it to the
-// batch that is being built.
+// walk checks every record of the batch at the start of b. If build is true, it also adds each record to v.builder.
 func (v *Validator) walk(b []byte, h *RecordBatch, s *ValidateSettings, build bool) error {
 	if err := v.buf.begin(b, h, !build); err != nil {
 		return recordsError(err, s)
@@ -283,7 +281,7 @@ func (v *Validator) patch(b []byte, h *RecordBatch, s *ValidateSettings, r *Vali
 	}
 	if h.TimestampType() != s.TimestampType || h.MaxTimestamp != maxTimestamp {
 		SetBatchTimestamp(b, s.TimestampType, maxTimestamp)
-		*h, _ = ParseRecordBatch(b) // it parsed before
+		*h, _ = ParseRecordBatch(b) // cannot fail: the batch was parsed before
 	}
 	v.result(b, h, s, r, false)
 }
@@ -358,7 +356,7 @@ func (v *Validator) rebuilt(s *ValidateSettings, r *ValidateResult) error {
 	b, err := v.builder.Finish()
 	v.out = b[:0]
 	if cap(b) > maxKeptWindow {
-		v.out = nil // b lives on in the result
+		v.out = nil // too large to reuse; only the result keeps b
 	}
 	if err != nil {
 		return recordsError(err, s)

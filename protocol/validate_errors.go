@@ -8,20 +8,19 @@ import (
 
 // RecordError says what is wrong with one record of a refused batch.
 type RecordError struct {
-	BatchIndex int32 // place of the record in the batch
+	BatchIndex int32 // index of the record in the batch
 	Message    string
 }
 
-// InvalidRecordsError refuses a batch for some of its records. Unwrap yields the *Error
-// for the partition, so errors.As finds that and the code; Produce v8 and later send the
-// records too.
+// InvalidRecordsError rejects a batch because some of its records are invalid. Unwrap returns the *Error for the partition,
+// so errors.As finds both that error and the code. Produce v8 and later also send the per-record errors.
 type InvalidRecordsError struct {
 	Err     *Error
 	Records []RecordError // the first maxRecordErrors of them
 }
 
-// maxRecordErrors bounds how many bad records one refusal names. Apache names all; a
-// batch can hold a million.
+// maxRecordErrors limits how many invalid records one error lists. Apache Kafka lists all of them, but a batch can hold a
+// million.
 const maxRecordErrors = 1000
 
 func (e *InvalidRecordsError) Error() string { return e.Err.Error() }

@@ -107,7 +107,7 @@ func checkBatches(records []byte, s *ValidateSettings, set *batchSet) error {
 	}
 }
 
-// check checks the batch at the start of b, whose header is in first, and adds it to the set.
+// check checks the batch at the start of b, whose header is in set.first, and adds it to the set.
 func (set *batchSet) check(b []byte, s *ValidateSettings) error {
 	h := &set.first
 	if h.Magic >= 2 && s.Origin == OriginClient && h.BaseOffset != 0 {
@@ -140,7 +140,7 @@ func checkSize(size int, s *ValidateSettings) error {
 	return nil
 }
 
-// checkHeader checks the header of a client's magic 2 batch against rules that batches of brokers may break.
+// checkHeader checks the header of a client's magic 2 batch. Batches that brokers write are exempt from these rules.
 func checkHeader(h *RecordBatch, s *ValidateSettings) error {
 	if s.Origin != OriginClient {
 		return nil

@@ -13,7 +13,7 @@ func varint(b []byte) (v int32, size int) {
 	return zigzag(u), n
 }
 
-// uvarint reads a varint before its zigzag decoding.
+// uvarint reads a varint without zigzag decoding it.
 func uvarint(b []byte) (u uint32, size int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint32(b[0]), 1
@@ -96,7 +96,7 @@ func appendVarlong(b []byte, v int64) []byte {
 
 func appendVarbytes(b, v []byte) []byte {
 	if v == nil {
-		return append(b, 1) // -1
+		return append(b, 1) // the zigzag encoding of -1
 	}
 	b = appendVarint(b, int32(len(v)))
 	return append(b, v...)

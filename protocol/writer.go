@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// The Append functions write Kafka's primitive types behind dst, as encoding/binary's do.
+// The Append functions append Kafka's primitive types to dst, like those of encoding/binary.
 // Integers and UUIDs have no helper of their own: use binary.BigEndian and append.
 
 // AppendUvarint appends an unsigned variable-length integer.

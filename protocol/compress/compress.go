@@ -13,9 +13,9 @@ const (
 	LZ4    int8 = 3
 	Zstd   int8 = 4
 
-	// LZ4Legacy is lz4 as magic 0 messages have it: the checksum in the frame header was
-	// computed over the wrong bytes. Reading ignores it, writing reproduces it. It is no
-	// number of the wire; callers choose it when the message's magic is 0 and its codec 3.
+	// LZ4Legacy is the lz4 variant of magic 0 messages, in which the checksum in the frame header was computed over the
+	// wrong bytes. Reading ignores the checksum, and writing reproduces the mistake. This number never appears on the wire;
+	// callers choose it when the message's magic is 0 and its codec is 3.
 	LZ4Legacy int8 = 0x43
 )
 
@@ -24,10 +24,9 @@ const (
 const DefaultLevel = 0
 
 var (
-	// ErrTooLarge says that more bytes would have come out than the caller allowed.
+	// ErrTooLarge means that the decompressed output would exceed the caller's limit.
 	ErrTooLarge = errors.New("decompressed data is larger than allowed")
-	// ErrCorrupt says that the bytes are not what their codec says. The codec's own
-	// error is wrapped beside it.
+	// ErrCorrupt means that the bytes are not valid for their codec. The codec's own error is wrapped along with it.
 	ErrCorrupt = errors.New("compressed data is corrupt")
 	// ErrCodec says that a codec number is not one of Kafka's.
 	ErrCodec = errors.New("unknown compression codec")

@@ -26,14 +26,14 @@ func (r *Reader) startGzip() error {
 	return nil
 }
 
-// readGzip reads on into the next member, if there is one; what follows the last member
-// and is none is ignored, as Java's GZIPInputStream does.
+// readGzip continues with the next gzip member, if there is one. Trailing bytes that are not a valid member are ignored, as
+// in Java's GZIPInputStream.
 func (r *Reader) readGzip(p []byte) (int, error) {
 	for {
 		n, err := r.gzip.Read(p)
 		if n > 0 || err == nil {
 			if err == io.EOF {
-				err = nil // met again by the next call
+				err = nil // the next call sees EOF again
 			}
 			return n, err
 		}

@@ -30,7 +30,7 @@ const (
 	lz4BlockSize64KiB  = 4 << 4
 	lz4WriteBlockSize  = 64 << 10
 
-	// maxLZ4Ratio is how far lz4 can compress at most: one byte of match length says 255.
+	// maxLZ4Ratio is lz4's highest possible compression ratio: each byte of a match length adds at most 255 bytes.
 	maxLZ4Ratio = 255
 )
 
@@ -131,16 +131,16 @@ var (
 	lz4High sync.Pool // of *lz4.CompressorHC
 )
 
-// lz4Level is the library's level for one of lz4-java's high ones.
+// lz4Level maps a high-compression level of lz4-java to a level of our lz4 library.
 func lz4Level(level int) lz4.CompressionLevel {
 	levels := [...]lz4.CompressionLevel{lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5,
 		lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9}
 	return levels[min(level, len(levels))-1]
 }
 
-// appendLZ4 writes the frame Kafka's Java clients write: 64 KiB blocks, no checksums but
-// the header's. Their level 9, the default, is the fast compressor; all others are the
-// high one, of which lz4-java has 17 depths and this library 9.
+// appendLZ4 writes the same frame as Kafka's Java clients: 64 KiB blocks, and no checksums except the header's. As in those
+// clients, level 9, the default, selects the fast compressor. All other levels select the high-compression one, which has 17
+// levels in lz4-java and 9 in our library.
 func appendLZ4(dst []byte, codec int8, level int, src []byte) ([]byte, error) {
 	if level == DefaultLevel {
 		level = 9

@@ -16,7 +16,7 @@ import (
 type Reader struct {
 	codec int8
 	src   []byte // input not yet looked at
-	left  int    // bytes that may still come out
+	left  int    // how many more bytes of output are allowed
 	err   error  // what Read returns once out is empty
 	out   []byte // decompressed, not yet read; lies in block or in the input
 	block []byte // memory for one decompressed block, kept between uses
@@ -28,7 +28,7 @@ type Reader struct {
 	in     bytes.Reader
 	gzip   *gzip.Reader
 	stream *zstd.Decoder
-	turn   bool // this is one of zstdTurns
+	turn   bool // true while this Reader holds a slot in zstdTurns
 }
 
 var readers = sync.Pool{New: func() any { return new(Reader) }}
@@ -36,8 +36,8 @@ var readers = sync.Pool{New: func() any { return new(Reader) }}
 // maxKeptBlock is the largest block memory that goes back to the pool with its Reader.
 const maxKeptBlock = 2 << 20
 
-// NewReader returns a Reader of what src holds, which must stay as it is until Close. No
-// more than maxSize bytes come out of it.
+// NewReader returns a Reader that decompresses src, which must not change until Close. The Reader produces at most maxSize
+// bytes.
 func NewReader(codec int8, src []byte, maxSize int) (*Reader, error) {
 	switch codec {
 	case None, Gzip, Snappy, LZ4, LZ4Legacy, Zstd:
@@ -80,8 +80,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// account subtracts n bytes, which were read directly into the caller's memory, from the bytes that may still come
-// out.
+// account charges n bytes, which were read directly into the caller's buffer, against the output limit.
 func (r *Reader) account(n int, err error) (int, error) {
 	if n > r.left {
 		r.err = ErrTooLarge
@@ -100,7 +99,7 @@ func (r *Reader) account(n int, err error) (int, error) {
 	return 0, err
 }
 
-// fill makes the next decompressed block r.out, or returns io.EOF.
+// fill decompresses the next block into r.out, or returns io.EOF.
 func (r *Reader) fill() error {
 	switch r.codec {
 	case None:
@@ -142,8 +141,8 @@ func (r *Reader) Close() {
 	readers.Put(r)
 }
 
-// AppendDecompress appends what src holds, at most maxSize bytes, to dst. On an error it
-// returns dst with what had come out until then.
+// AppendDecompress decompresses src and appends the output, at most maxSize bytes, to dst. On an error it returns dst with
+// the output produced so far.
 func AppendDecompress(dst []byte, codec int8, src []byte, maxSize int) (_ []byte, err error) {
 	defer fault.Recover(&err)
 	r, err := NewReader(codec, src, maxSize)

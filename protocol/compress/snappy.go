@@ -8,16 +8,16 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// The framing of xerial's snappy-java, which Kafka's Java clients write: 16 bytes of
-// header (8 of magic, version 1, oldest compatible version 1), then blocks of 4 bytes of
-// big-endian length and as many bytes of snappy. Others write one raw snappy block.
+// The framing of xerial's snappy-java, which Kafka's Java clients write: a 16-byte header (8 bytes of magic, version 1,
+// oldest compatible version 1), then snappy blocks, each preceded by its 4-byte big-endian length. Other clients write one
+// raw snappy block.
 const (
 	xerialHeader    = "\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01"
 	xerialMagicSize = 8
 	xerialBlockSize = 32 << 10
 )
 
-// maxSnappyRatio is how far snappy can compress at most: 64 bytes in 3, rounded up.
+// maxSnappyRatio is snappy's highest possible compression ratio: 64 bytes in 3, rounded up.
 const maxSnappyRatio = 22
 
 var errSnappyLength = errors.New("impossible block length")
@@ -46,8 +46,7 @@ func (r *Reader) fillSnappy() error {
 			return errShort
 		}
 		size := int(binary.BigEndian.Uint32(r.src))
-		// Streams may be strung together; the next one's magic then stands where a length
-		// would.
+		// Streams may be concatenated. The next stream's header then appears in place of a block length.
 		if len(r.src) >= len(xerialHeader) && string(r.src[:xerialMagicSize]) == xerialHeader[:xerialMagicSize] {
 			r.src = r.src[len(xerialHeader):]
 			continue

@@ -18,7 +18,7 @@ func xxh32(b []byte) uint32 {
 	size := uint32(len(b))
 	h := xxh32Prime5
 	if len(b) >= 16 {
-		one := xxh32Prime1 // a variable: the sums and differences below wrap
+		one := xxh32Prime1 // a variable, because constant arithmetic cannot wrap around
 		v1, v2, v3, v4 := one+xxh32Prime2, xxh32Prime2, uint32(0), -one
 		for ; len(b) >= 16; b = b[16:] {
 			v1 = xxh32Round(v1, binary.LittleEndian.Uint32(b))

@@ -17,8 +17,8 @@ import (
 // caller's limit. If their output exceeds zstdWindow, only a few are decompressed at a time.
 // docs/decisions/0005-zstd-windows.md has the reasons.
 const (
-	zstdWindow    = 8 << 20 // level 19's
-	zstdMaxWindow = 1 << 27 // level 22's, and the most that zstd-jni reads
+	zstdWindow    = 8 << 20 // the window of level 19
+	zstdMaxWindow = 1 << 27 // the window of level 22, and the largest that zstd-jni reads
 
 	// maxZstdRatio is how far zstd can compress at most: 128 KiB in a block of 4 bytes.
 	maxZstdRatio = 1 << 15
@@ -31,7 +31,7 @@ var (
 	zstdWhole   [8]sync.Pool
 	zstdStreams sync.Pool // for Read, windows up to zstdWindow
 
-	// zstdTurns holds a token for each frame that is decompressed whole to more than zstdWindow.
+	// zstdTurns is a semaphore with one slot for each frame that is decompressed whole to more than zstdWindow.
 	zstdTurns = make(chan struct{}, 2)
 
 	errZstdSize = errors.New("impossible frame content size")
@@ -42,13 +42,13 @@ func zstdDecoder(pool *sync.Pool, maxMemory uint64) (*zstd.Decoder, error) {
 		return d, nil
 	}
 	return zstd.NewReader(nil,
-		zstd.WithDecoderConcurrency(1), // also: no goroutines
+		zstd.WithDecoderConcurrency(1), // this also keeps the decoder from starting goroutines
 		zstd.WithDecoderLowmem(true),
 		zstd.WithDecodeBuffersBelow(0),
 		zstd.WithDecoderMaxMemory(maxMemory))
 }
 
-// startZstd makes r.out everything that src holds, or r.stream a decoder of it.
+// startZstd either decompresses all of r.src into r.out, or sets r.stream to a streaming decoder for it.
 func (r *Reader) startZstd() error {
 	if r.started {
 		return io.EOF
@@ -109,7 +109,7 @@ func (r *Reader) zstdWhole(limit int, window uint64) error {
 	src := r.src
 	if window > 1<<(20+class) {
 		src = bytes.Clone(src)
-		src[5] = byte(10+class) << 3 // after the magic number and one byte of flags: the exponent less ten
+		src[5] = byte(10+class) << 3 // the window descriptor, after magic and flags: exponent minus 10
 	}
 	out, err := d.DecodeAll(src, r.blockOf(min(8*len(r.src), maxKeptBlock))[:0])
 	pool.Put(d)
@@ -123,7 +123,7 @@ func (r *Reader) zstdWhole(limit int, window uint64) error {
 	return nil
 }
 
-// tooLarge turns zstd's own errors of size into ours.
+// tooLarge maps zstd's size errors to ErrTooLarge.
 func tooLarge(err error) error {
 	if errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) {
 		return ErrTooLarge
@@ -139,7 +139,7 @@ func (r *Reader) closeZstd() {
 		r.stream = nil
 	}
 	if r.turn {
-		r.block, r.turn = nil, false // before others get theirs
+		r.block, r.turn = nil, false // drop the large block before another Reader can allocate one
 		<-zstdTurns
 	}
 }
@@ -166,7 +166,7 @@ func appendZstd(dst []byte, level int, src []byte) ([]byte, error) {
 			zstd.WithEncoderConcurrency(1),
 			zstd.WithLowerEncoderMem(true),
 			zstd.WithEncoderLevel(speed),
-			zstd.WithEncoderCRC(false), // the batch has its own
+			zstd.WithEncoderCRC(false), // the batch has its own CRC
 			zstd.WithWindowSize(zstdWriteWindow))
 		if err != nil {
 			return dst, err

@@ -1,8 +1,7 @@
 // Package fault turns a panic in a decoder into an error.
 //
-// It is for code that only reads bytes from outside: nothing that others use may be half
-// changed when such a panic has ended it, and no lock may stay locked. Everywhere else a
-// panic ends the process (docs/decisions/0004-panics.md).
+// Use it only for code that does nothing but parse untrusted bytes: a panic in that code must not leave shared state half
+// updated or a lock held. Everywhere else a panic ends the process (docs/decisions/0004-panics.md).
 package fault
 
 import (
@@ -13,9 +12,9 @@ import (
 	"strings"
 )
 
-// Error is a panic that [Recover] has ended.
+// Error is a panic that [Recover] has recovered.
 type Error struct {
-	Function string // that panicked
+	Function string // the function that panicked
 	Stack    string // functions, files and lines; no arguments, which may be secrets
 	text     string
 }
@@ -23,8 +22,8 @@ type Error struct {
 // Error says what went wrong and where. It quotes nothing that has come from outside.
 func (e *Error) Error() string { return fmt.Sprintf("panic in %s: %s", e.Function, e.text) }
 
-// Recover is deferred around a decoder. It puts a panic into err. With the build tag
-// invariants it lets the panic go on, so that tests do not pass over it.
+// Recover is deferred around a decoder. It recovers a panic and stores it in err. With the build tag "invariants" it does
+// not recover, so that tests cannot miss the panic.
 func Recover(err *error) {
 	if Disabled {
 		return
@@ -34,7 +33,7 @@ func Recover(err *error) {
 	}
 }
 
-// Is reports whether err is a panic that [Recover] has ended.
+// Is reports whether err is a panic that [Recover] has recovered.
 func Is(err error) bool {
 	var f *Error
 	return errors.As(err, &f)

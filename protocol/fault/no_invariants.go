@@ -2,5 +2,5 @@
 
 package fault
 
-// Disabled says that Recover lets panics go on.
+// Disabled is true if Recover does not recover panics.
 const Disabled = false

@@ -25,7 +25,7 @@ type FieldError struct {
 	Message string // "FetchRequest"
 	Version int16
 	Field   string // as Apache spells it; "" if it is about no field in particular
-	Pos     int    // place in the body
+	Pos     int    // position in the body
 	Err     error
 }
 
@@ -39,24 +39,24 @@ func (e *FieldError) Error() string {
 // Unwrap returns the reason.
 func (e *FieldError) Unwrap() error { return e.Err }
 
-// Limits of Check. The zero value has none beyond the body's own size.
+// Limits are the limits for Check. The zero value sets none.
 type Limits struct {
 	MemoryBytes int // refuse with ErrMemory what would decode into more
 }
 
 // Estimate is the cost of decoding a body.
 type Estimate struct {
-	MemoryBytes   int // at most allocated by kmsg's ReadFrom, the body itself not counted
+	MemoryBytes   int // upper bound on what kmsg's ReadFrom allocates, not counting the body
 	Elements      int // of all arrays together
 	RepeatedBytes int // see [Repeated]; of all names together
-	TrailingBytes int // left over behind the last field; Apache ignores them, and so does kmsg
+	TrailingBytes int // bytes after the last field; Apache ignores them, and so does kmsg
 }
 
-// ordinaryNameBytes is more than the name of a topic can have.
+// ordinaryNameBytes is longer than any valid topic name.
 const ordinaryNameBytes = 256
 
-// Repeated returns how many bytes it takes to repeat a name for each of the elements that belong to it, such as the
-// partitions of a topic, as messages and audit events do. Only the part of a name counts that is longer than ordinary.
+// Repeated returns the cost in bytes of repeating a name for each element that belongs to it, as error messages and audit
+// events repeat a topic's name for each of its partitions. Only the part of the name beyond ordinaryNameBytes counts.
 func Repeated(nameBytes, elements int) int { return max(0, nameBytes-ordinaryNameBytes) * elements }
 
 // Check walks the body of a request, which begins after the request header. It returns an error if the body cannot be
@@ -79,8 +79,8 @@ func Check(key, version int16, body []byte, limits Limits) (Estimate, error) {
 	return w.message(&api.Request)
 }
 
-// CheckResponse walks the body of a response, as another broker sent it, by the same
-// rules, and returns the number of bytes left over behind the last field.
+// CheckResponse checks the body of a response from another broker by the same rules as Check, and returns the number of
+// bytes after the last field.
 func CheckResponse(key, version int16, body []byte) (trailingBytes int, err error) {
 	api := Lookup(key)
 	if api == nil || version < api.Min || version > api.Max {
@@ -99,7 +99,7 @@ func versionError(key, version int16) error {
 	return &FieldError{Message: name, Version: version, Err: ErrVersion}
 }
 
-// walker goes through a body. Once err is set nothing moves any more.
+// walker steps through a body. It stops at the first error, which it keeps in err.
 type walker struct {
 	body     []byte
 	pos      int
@@ -161,7 +161,7 @@ func (w *walker) allocate(n int) bool {
 	return true
 }
 
-// skip passes n bytes.
+// skip advances over n bytes.
 func (w *walker) skip(f *Field, n int) bool {
 	if n > w.remaining() {
 		return w.fail(f, ErrTruncated)
@@ -229,7 +229,7 @@ func (w *walker) fields(fields []Field) bool {
 		if !w.value(f) {
 			return false
 		}
-		if f.Kind == String && !f.Array && f.Name != "SubscribedTopicRegex" { // a pattern is long, and names nothing
+		if f.Kind == String && !f.Array && f.Name != "SubscribedTopicRegex" { // a regex can be long, but is not a name
 			longest = max(longest, w.pos-at)
 		}
 	}
@@ -242,7 +242,7 @@ func (w *walker) tags(fields []Field) bool {
 	if !ok {
 		return false
 	}
-	if int64(count) > int64(w.remaining()/2) { // a number and a size each
+	if int64(count) > int64(w.remaining()/2) { // each tagged field takes at least two bytes
 		return w.fail(nil, ErrCount)
 	}
 	unknown := 0
@@ -286,8 +286,7 @@ func (w *walker) tags(fields []Field) bool {
 	return true
 }
 
-// taggedField finds the field that has the tag in some version. No tag is given twice; a
-// test holds the table to it.
+// taggedField finds the field that has the tag in any version. No two fields share a tag; a test checks the table for this.
 func taggedField(fields []Field, number uint32) *Field {
 	for i := range fields {
 		if f := &fields[i]; uint32(f.Tag) == number && f.Tagged.End > 0 {
@@ -332,7 +331,7 @@ func (w *walker) array(f *Field) bool {
 		}
 		return true
 	}
-	if count > w.remaining() { // every element takes at least one byte; a test holds the table to it
+	if count > w.remaining() { // every element takes at least one byte; a test checks the table for this
 		return w.fail(f, ErrCount)
 	}
 	w.elements += count
@@ -375,7 +374,7 @@ func (w *walker) element(f *Field) bool {
 		case !ok:
 			return false
 		case n >= 0:
-			return w.skip(f, n) // kmsg keeps a view
+			return w.skip(f, n) // kmsg does not copy the bytes, so they cost no memory
 		}
 	default:
 		return w.skip(f, int(fixedSizes[f.Kind]))

@@ -17,7 +17,7 @@ const (
 	String
 	Bytes
 	Records // bytes that hold record batches
-	Struct  // of the field's Fields
+	Struct  // a struct described by Field.Fields
 )
 
 // fixedSizes are the wire sizes of the kinds that have one size only, 0 for the others.
@@ -97,7 +97,7 @@ func (a *API) RequestHeaderVersion(version int16) int16 {
 
 // ResponseHeaderVersion returns 0 or 1.
 func (a *API) ResponseHeaderVersion(version int16) int16 {
-	if a.Key != 18 && version >= a.Response.Flexible { // ApiVersions, read before versions are known
+	if a.Key != 18 && version >= a.Response.Flexible { // the ApiVersions response is read before versions are known
 		return 1
 	}
 	return 0
