@@ -4,5 +4,5 @@ package platform
 
 import "syscall"
 
-// Background returns what lets a started program outlive the terminal of this one.
+// Background returns process attributes that let a child process outlive this process's terminal.
 func Background() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

@@ -21,7 +21,8 @@ func DiskSpace(path string) (total, usable int64, err error) {
 // Writable reports whether this process may create files in a directory.
 func Writable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil }
 
-// LockFile takes a lock on a file, or fails at once if another process has it. The lock ends with the file, or the process.
+// LockFile locks a file, or fails at once if another process holds the lock. The lock is released when the file is closed or
+// the process ends.
 func LockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
 // SyncDir makes the creations, renames and removals in a directory durable.

@@ -20,7 +20,7 @@ func DiskSpace(path string) (total, usable int64, err error) {
 	return int64(all), int64(ours), nil
 }
 
-// Writable reports whether this process may create files in a directory. Only an attempt tells on Windows.
+// Writable reports whether this process may create files in a directory. On Windows the only way to know is to try.
 func Writable(dir string) bool {
 	f, err := os.CreateTemp(dir, ".writable-*")
 	if err != nil {
@@ -30,8 +30,9 @@ func Writable(dir string) bool {
 	return os.Remove(f.Name()) == nil
 }
 
-// LockFile is not there on Windows, where a locked file can be neither renamed nor removed.
+// LockFile is not supported on Windows, where a locked file can be neither renamed nor removed.
 func LockFile(*os.File) error { return errors.ErrUnsupported }
 
-// SyncDir does nothing: Windows refuses to sync a directory. Names in it are durable soon, and not at a moment that a program can wait for.
+// SyncDir does nothing, because Windows cannot sync a directory. Directory entries become durable soon, but a program cannot
+// wait for that.
 func SyncDir(string) error { return nil }

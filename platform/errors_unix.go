@@ -4,7 +4,7 @@ package platform
 
 import "syscall"
 
-// What a broken or refused connection is reported as. Windows has numbers of its own for these.
+// The errors for a broken or refused connection and for an address in use. Windows has its own numbers for these.
 const (
 	ErrAddressInUse      = syscall.EADDRINUSE
 	ErrBrokenPipe        = syscall.EPIPE

@@ -2,7 +2,7 @@ package platform
 
 import "golang.org/x/sys/windows"
 
-// What a broken or refused connection is reported as. Windows has numbers of its own for these.
+// The errors for a broken or refused connection and for an address in use. Windows has its own numbers for these.
 const (
 	ErrAddressInUse      = windows.WSAEADDRINUSE
 	ErrBrokenPipe        = windows.ERROR_NO_DATA

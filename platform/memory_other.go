@@ -4,5 +4,5 @@ package platform
 
 import "errors"
 
-// Memory returns an error: only the limits of Linux' control groups are compared with the machine's memory.
+// Memory returns an error. The machine's memory is only needed for comparison with cgroup limits, which only Linux has.
 func Memory() (uint64, error) { return 0, errors.ErrUnsupported }

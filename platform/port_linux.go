@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HoldPort keeps an address from being taken by others while nothing listens on it. A listener that names the port can
-// still be opened. The caller has to call release.
+// HoldPort reserves an address while nothing listens on it. A listener that asks for this port explicitly can still be
+// opened. The caller must call release.
 //
-// The address is held by a socket that is bound and does not listen: the system gives its port to no other socket that
-// asks for any port, neither to listen nor to connect.
+// The address is held by a socket that is bound but not listening. The kernel then does not hand out its port as an
+// ephemeral port, either for listening or for connecting.
 func HoldPort(address netip.AddrPort) (release func(), err error) {
 	var to unix.Sockaddr
 	family, port, ip := unix.AF_INET, int(address.Port()), address.Addr().Unmap()

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenFileLimit returns how many files the process may have open, and to how many it may raise that.
+// OpenFileLimit returns the soft and the hard limit on the number of files that the process may have open.
 func OpenFileLimit() (current, most uint64, err error) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
@@ -17,7 +17,7 @@ func OpenFileLimit() (current, most uint64, err error) {
 	return uint64(limit.Cur), uint64(limit.Max), nil
 }
 
-// ProcessorTime returns the processor time of the process since its start, its own and the system's for it.
+// ProcessorTime returns the CPU time, user plus system, that the process has used since it started.
 func ProcessorTime() (time.Duration, error) {
 	var usage unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {

@@ -10,7 +10,7 @@ import (
 // OpenFileLimit returns an error: Windows has no such limit.
 func OpenFileLimit() (current, most uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
-// ProcessorTime returns the processor time of the process since its start, its own and the system's for it.
+// ProcessorTime returns the CPU time, user plus system, that the process has used since it started.
 func ProcessorTime() (time.Duration, error) {
 	var created, exited, kernel, user windows.Filetime
 	if err := windows.GetProcessTimes(windows.CurrentProcess(), &created, &exited, &kernel, &user); err != nil {
@@ -19,7 +19,7 @@ func ProcessorTime() (time.Duration, error) {
 	return duration(kernel) + duration(user), nil
 }
 
-// duration is that of a Filetime which is no date: it counts 100 nanoseconds.
+// duration converts a Filetime that holds a duration, in units of 100 nanoseconds, and not a date.
 func duration(t windows.Filetime) time.Duration {
 	return time.Duration(int64(t.HighDateTime)<<32|int64(t.LowDateTime)) * 100
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncData makes the content of a file durable, and its length; its times are not.
+// SyncData makes the content and the length of a file durable, but not its timestamps.
 func SyncData(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
