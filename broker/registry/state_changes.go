@@ -1,0 +1,169 @@
+package registry
+
+import (
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+)
+
+// find returns the version of a subject that has a schema; the newest one if there are several.
+func (s *State) find(subject, form string, deleted bool) *Version {
+	versions := s.Versions(subject, deleted)
+	for _, v := range slices.Backward(versions) {
+		if v.Schema.form == form {
+			return v
+		}
+	}
+	return nil
+}
+
+// candidates returns the versions that a new one has to be compatible with, the newest first.
+func (s *State) candidates(subject string) []*Version {
+	versions := slices.Clone(s.Versions(subject, false))
+	slices.Reverse(versions)
+	if level, _ := s.Level(subject); !level.isTransitive() && len(versions) > 1 {
+		versions = versions[:1]
+	}
+	return versions
+}
+
+// Limits for the memory that schemas take on each broker. A client that may write to one topic can fill only the
+// subjects of that topic. A client may have the right for all topics with a prefix, and so for any number of names. The second
+// half of the memory is therefore reserved for subjects whose topic exists, and for a little of each.
+const (
+	maxSubjectBytes  = 16 << 20
+	maxTotalBytes    = 256 << 20
+	reservedFrom     = maxTotalBytes / 2
+	maxReservedBytes = 1 << 20 // of a subject, above reservedFrom
+)
+
+// checkRoom returns an error if size more bytes are too many. hasTopic reports whether the topic of the subject exists, or the
+// subject belongs to none.
+func (s *State) checkRoom(size int, hasTopic bool) error {
+	switch {
+	case s.size+size > maxTotalBytes:
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; versions can be deleted permanently", maxTotalBytes)
+	case s.size+size > reservedFrom && !hasTopic:
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes, and the rest is for topics that exist", reservedFrom)
+	}
+	return nil
+}
+
+// register returns the id of a new version of a subject, and the record to write. If an equal schema exists, the new
+// version gets its id and its text.
+func (s *State) register(subject string, given candidate) (id int, _ []record, err error) {
+	for _, r := range given.references {
+		if _, err := s.Version(r.Subject, r.Version, false); err != nil {
+			return 0, nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
+		}
+	}
+	text := given.text
+	own := entryBytes // of the version
+	if len(given.references) > 0 {
+		own += len(mustEncode(given.references)) + nameBytes*len(given.references)
+	}
+	number, size := 1, own+len(text)
+	for _, v := range s.subjects[subject] {
+		number, size = v.Number+1, size+v.size+len(v.Schema.Text)
+	}
+	most := maxSubjectBytes
+	if s.size > reservedFrom {
+		most = maxReservedBytes
+	}
+	if size > most {
+		return 0, nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; versions can be deleted permanently", subject, most)
+	}
+	size = own
+	if ids := s.ids[given.form]; len(ids) > 0 {
+		id = ids[0]
+		text = s.schemas[id].Text
+	} else {
+		if id = s.maxID + 1; id > math.MaxInt32 {
+			return 0, nil, errorf(codeStoreFailed, "All ids are taken")
+		}
+		size += own + len(text)
+	}
+	if err := s.checkRoom(size, !given.lacksTopic); err != nil {
+		return 0, nil, err
+	}
+	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: text, References: given.references, SchemaType: given.kind}
+	if given.kind == typeAvro {
+		value.SchemaType = ""
+	}
+	return id, []record{{mustEncode(schemaKey{"SCHEMA", subject, number, 1}), mustEncode(value)}}, nil
+}
+
+// deleteSubject returns the numbers of the versions to delete, and the records that delete them.
+func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, records []record, err error) {
+	all, alive := s.subjects[subject], s.Versions(subject, false)
+	if err := s.checkWritable(subject); err != nil {
+		return nil, nil, err
+	}
+	switch {
+	case len(all) == 0:
+		return nil, nil, subjectNotFound(subject)
+	case !forGood && len(alive) == 0:
+		return nil, nil, errorf(codeSubjectDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", subject)
+	case forGood && len(alive) > 0:
+		return nil, nil, errorf(codeSubjectNotDeleted, "Subject '%s' was not deleted first before being permanently deleted", subject)
+	}
+	if forGood {
+		alive = all
+	}
+	if err := s.checkUnused(alive, forGood); err != nil {
+		return nil, nil, err
+	}
+	for _, v := range alive {
+		numbers = append(numbers, v.Number)
+	}
+	if forGood {
+		return numbers, s.removal(all), nil
+	}
+	records = []record{{mustEncode(subjectKey{"DELETE_SUBJECT", &subject, 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}
+	if c, ok := s.configs[subject]; ok {
+		records = append(records, record{key: c.key})
+	}
+	if m, ok := s.modes[subject]; ok {
+		records = append(records, record{key: m.key})
+	}
+	return numbers, records, nil
+}
+
+// removal returns the records that delete versions permanently.
+func (s *State) removal(versions []*Version) (records []record) {
+	for _, v := range versions {
+		records = append(records, record{key: v.key})
+		if v.Schema.ID == s.maxID {
+			name := highestID
+			records = append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, s.maxID})})
+		}
+	}
+	return records
+}
+
+// deleteVersion returns the number of the version to delete, and the records that delete it.
+func (s *State) deleteVersion(subject string, number int, forGood bool) (int, []record, error) {
+	if err := s.checkWritable(subject); err != nil {
+		return 0, nil, err
+	}
+	v, err := s.Version(subject, number, number != latest || forGood)
+	if err != nil {
+		return 0, nil, err
+	}
+	switch {
+	case !forGood && v.Deleted:
+		return 0, nil, errorf(codeVersionDeleted, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", subject, v.Number)
+	case forGood && !v.Deleted:
+		return 0, nil, errorf(codeVersionNotDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted", subject, v.Number)
+	}
+	if err := s.checkUnused([]*Version{v}, forGood); err != nil {
+		return 0, nil, err
+	}
+	if forGood {
+		return v.Number, s.removal([]*Version{v}), nil
+	}
+	value := maps.Clone(v.value)
+	value["deleted"], value["schema"] = json.RawMessage("true"), mustEncode(v.Schema.Text)
+	return v.Number, []record{{v.key, mustEncode(value)}}, nil
+}

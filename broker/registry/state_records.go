@@ -1,0 +1,162 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// record is a record to write. A nil value deletes what the key stands for.
+type record struct{ key, value []byte }
+
+// Keys, with their fields in Confluent's order. The order matters, because compaction compares the bytes of keys.
+type (
+	schemaKey struct {
+		KeyType string `json:"keytype"`
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+		Magic   int    `json:"magic"`
+	}
+	subjectKey struct {
+		KeyType string  `json:"keytype"`
+		Subject *string `json:"subject,omitempty"`
+		Magic   int     `json:"magic"`
+	}
+	schemaValue struct {
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+		ID      int    `json:"id"`
+		Schema  string `json:"schema"`
+		Deleted bool   `json:"deleted"`
+
+		References []Reference `json:"references,omitempty"`
+		SchemaType string      `json:"schemaType,omitempty"` // not for Avro
+	}
+	deleteValue struct {
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+	}
+)
+
+// highestID is a subject name that clients cannot use. A DELETE_SUBJECT record of this subject stores, as its version,
+// the highest id that was ever assigned. It is written when the schema with that id is deleted permanently. Without it
+// the id would be assigned again after compaction has removed the schema's record, and data written with the id would be
+// read with another schema. Other registries take the record for the deletion of a subject that does not exist.
+const highestID = "__barnabas_highest_id"
+
+// mustEncode encodes values whose encoding cannot fail: structs of texts and numbers. It does not escape < and >,
+// because keys must have the same bytes as those of other registries.
+func mustEncode(v any) []byte {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		panic(err)
+	}
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+}
+
+// errContext is the error of apply for a subject in a context. This registry ignores such subjects.
+var errContext = errors.New("this registry has no contexts")
+
+// apply applies one record of the topic to the state. If the record makes no sense, apply returns an error and leaves
+// the state unchanged.
+func (s *State) apply(key, value []byte) error {
+	var k struct {
+		KeyType string  `json:"keytype"`
+		Subject *string `json:"subject"`
+		Version int     `json:"version"`
+	}
+	if err := json.Unmarshal(key, &k); err != nil {
+		return fmt.Errorf("the key is not JSON: %w", err)
+	}
+	if len(value) == 0 {
+		value = nil // Karapace deletes with an empty value
+	}
+	subject := ""
+	if k.Subject != nil {
+		subject = *k.Subject
+	}
+	if strings.HasPrefix(subject, ":") {
+		return errContext // ids are separate in each context: the same id can belong to another schema in the default context
+	}
+	switch k.KeyType {
+	case "SCHEMA":
+		if value == nil {
+			s.removeVersion(subject, k.Version)
+			return nil
+		}
+		return s.applySchema(subject, k.Version, slices.Clone(key), value)
+	case "DELETE_SUBJECT":
+		var v deleteValue
+		if value == nil {
+			return nil
+		}
+		if err := json.Unmarshal(value, &v); err != nil {
+			return err
+		}
+		if subject == highestID {
+			s.maxID = max(s.maxID, v.Version)
+			return nil
+		}
+		s.deleteUpTo(subject, v.Version)
+	case "CONFIG":
+		return s.applyConfig(subject, slices.Clone(key), value)
+	case "MODE":
+		return s.applyMode(subject, slices.Clone(key), value)
+	}
+	return nil // NOOP, and records of newer registries
+}
+
+func (s *State) applySchema(subject string, number int, key, value []byte) error {
+	var v schemaValue
+	var raw map[string]json.RawMessage
+	if err := errors.Join(json.Unmarshal(value, &v), json.Unmarshal(value, &raw)); err != nil {
+		return err
+	}
+	if subject == "" || number <= 0 || v.ID <= 0 {
+		return errors.New("a schema has no subject, version or id")
+	}
+	if v.ID > math.MaxInt32 {
+		return errors.New("an id has more than 31 bits")
+	}
+	schema := s.schemas[v.ID]
+	if schema == nil || schema.Text != v.Schema {
+		if schema != nil { // another registry has given the id again
+			s.forget(schema)
+		}
+		schema = &Schema{ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
+			Metadata: given(raw["metadata"]), RuleSet: given(raw["ruleSet"]), subjects: map[string]bool{}}
+		if schema.Metadata == nil && schema.RuleSet == nil {
+			schema.form = formOf(schema.Type, schema.Text, schema.References)
+		}
+		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
+		s.schemas[v.ID] = schema
+		if schema.form != "" {
+			ids := append(s.ids[schema.form], v.ID)
+			slices.Sort(ids)
+			s.ids[schema.form] = ids
+		}
+	}
+	s.maxID = max(s.maxID, v.ID)
+	delete(raw, "schema") // Schema.Text has it
+	size := entryBytes + nameBytes*len(schema.References)
+	for _, field := range raw {
+		size += len(field)
+	}
+	s.putVersion(&Version{Subject: subject, Number: number, Deleted: v.Deleted, Schema: schema, key: key, value: raw, size: size})
+	return nil
+}
+
+// given returns nil for null.
+func given(value json.RawMessage) json.RawMessage {
+	if string(value) == "null" {
+		return nil
+	}
+	return value
+}
