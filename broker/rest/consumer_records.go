@@ -1,0 +1,150 @@
+package rest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+type recordV2 struct {
+	Topic     string          `json:"topic"`
+	Key       json.RawMessage `json:"key"`
+	Value     json.RawMessage `json:"value"`
+	Partition int32           `json:"partition"`
+	Offset    int64           `json:"offset"`
+}
+
+// records returns what has come, or an empty list when the time for it is over. With auto.commit.enable the offsets of what the client has got are
+// committed later; records of an answer that was not sent whole come again.
+func (c *call) records() (any, error) {
+	wanted, err := formatOf(c.acceptedFormat())
+	if err != nil {
+		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)
+	}
+	most := maxPollBytes
+	if text := c.URL.Query().Get("max_bytes"); text != "" {
+		if n, err := strconv.Atoi(text); err != nil || n < 0 {
+			return nil, errorf(http.StatusBadRequest, "max_bytes is a number")
+		} else if n > 0 {
+			most = min(n, most)
+		}
+	}
+	return with(c, func(i *instance) (any, error) {
+		if i.client == nil {
+			return nil, errorf(http.StatusConflict, "The instance has neither a subscription nor partitions")
+		}
+		if wanted != i.format {
+			return nil, errorf(codeWrongFormat, "The requested embedded data format does not match the deserializer for this consumer instance")
+		}
+		wait := i.pollTime
+		if text := c.URL.Query().Get("timeout"); text != "" {
+			ms, err := strconv.ParseInt(text, 10, 64)
+			if err != nil || ms < 0 {
+				return nil, errorf(http.StatusBadRequest, "timeout is a number of milliseconds")
+			}
+			wait = time.Duration(min(ms, (patience-time.Second).Milliseconds())) * time.Millisecond
+		}
+		if len(i.pending) == 0 {
+			if err := i.poll(c.Context(), wait); err != nil {
+				return nil, err
+			}
+		}
+		return i.answer(c, most)
+	})
+}
+
+// acceptedFormat returns the content type that the client wants.
+func (c *call) acceptedFormat() string {
+	for accepted := range strings.SplitSeq(strings.Join(c.Header.Values("Accept"), ","), ",") {
+		if accepted = strings.TrimSpace(accepted); strings.HasPrefix(accepted, "application/vnd.kafka.") {
+			return accepted
+		}
+	}
+	return "application/vnd.kafka.binary.v2+json"
+}
+
+func (i *instance) poll(ctx context.Context, wait time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	fetches := i.client.PollRecords(ctx, 10_000)
+	i.pending = fetches.Records()
+	for _, f := range fetches.Errors() {
+		switch {
+		case len(i.pending) > 0, errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
+		case errors.Is(f.Err, errLargeBatch):
+			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or go on behind them", f.Topic, f.Partition, errLargeBatch)
+		default:
+			return f.Err
+		}
+	}
+	return nil
+}
+
+func (i *instance) answer(c *call, most int) (any, error) {
+	schemas, err := c.schemas()
+	if err != nil {
+		return nil, err
+	}
+	out, size := []recordV2{}, 0
+	for _, r := range i.pending {
+		if size+len(r.Key)+len(r.Value) > most && len(out) > 0 {
+			break
+		}
+		if err := i.checkHost(c, acl.Topic(r.Topic)); err != nil {
+			return nil, err
+		}
+		key, keyErr := i.format.encode(r.Key, schemas)
+		value, err := i.format.encode(r.Value, schemas)
+		if err = cmp.Or(keyErr, err); err != nil {
+			if len(out) > 0 {
+				break // the next request is told
+			}
+			return nil, unreadable(r, public(err))
+		}
+		if size += len(r.Key) + len(r.Value); i.format.hasSchemas() {
+			size += max(0, len(key)+len(value)-len(r.Key)-len(r.Value)) // the JSON can be much longer
+		}
+		out = append(out, recordV2{r.Topic, key, value, r.Partition, r.Offset})
+	}
+	if err := c.Context().Err(); err != nil {
+		return nil, err // the client may be gone, and a write would not tell; the records stay
+	}
+	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", i.format))
+	e := json.NewEncoder(c.w)
+	e.SetEscapeHTML(false)
+	if err := errors.Join(e.Encode(out), http.NewResponseController(c.w).Flush()); err != nil {
+		return answered, nil // the client is gone; the records stay
+	}
+	sent := i.pending[:len(out)]
+	i.pending = i.pending[len(out):]
+	for _, r := range sent {
+		i.consumed.AddOffset(r.Topic, r.Partition, r.Offset+1, r.LeaderEpoch)
+	}
+	switch {
+	case !i.autoCommit || len(sent) == 0:
+	case len(i.assigned) == 0:
+		i.client.MarkCommitRecords(sent...)
+	default:
+		kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, i.consumed) // what fails is committed with the next records
+	}
+	return answered, nil
+}
+
+// unreadable returns the answer for a record that cannot be converted. The instance stays before it.
+func unreadable(r *kgo.Record, e *Error) error {
+	if e.Code/100 != http.StatusUnprocessableEntity {
+		return e // rights are missing, or the registry does not answer
+	}
+	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or go on behind it", r.Offset, r.Topic, r.Partition, e.Message)
+}
