@@ -13,6 +13,7 @@ type Broker struct {
 	Console          *Listener // barnabas.console.listener, with the protocol Plaintext or SSL; nil: off; read at start
 	Metrics          *Listener // barnabas.metrics.listener, likewise
 	ConsoleHosts     []string  `key:"barnabas.console.hosts"`
+	SubjectTopics    Subjects  // barnabas.schemas.subject.topics
 	LogDirs          []string  // log.dirs, else log.dir; absolute, never empty
 	MetadataLogDir   string    `key:"metadata.log.dir"`        // else the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off

@@ -7,9 +7,17 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// topicOf returns the topic whose records use the schemas of a subject. By default serializers name subjects TOPIC-value
-// and TOPIC-key. For all other subjects topicOf reports false.
-func topicOf(subject string) (topic string, ok bool) {
+// topicOf returns the topic whose rights a subject has. It reports false for a subject that is for super users only.
+func topicOf(c *request.Caller, subject string) (topic string, ok bool) {
+	if topic, ok := namedTopic(subject); ok {
+		return topic, true
+	}
+	return c.Context.Config().Broker().SubjectTopics.Topic(subject)
+}
+
+// namedTopic returns the topic whose records use the schemas of a subject. By default serializers name subjects
+// TOPIC-value and TOPIC-key. For all other subjects namedTopic reports false.
+func namedTopic(subject string) (topic string, ok bool) {
 	topic, ok = strings.CutSuffix(subject, "-value")
 	if !ok {
 		topic, ok = strings.CutSuffix(subject, "-key")
@@ -22,15 +30,18 @@ func topicOf(subject string) (topic string, ok bool) {
 	})
 }
 
-// hasTopic reports whether the topic of the subject exists, or the subject belongs to none.
+// hasTopic reports whether the subject may use the memory that is reserved for topics that exist. Each topic has two such
+// subjects. Only super users may use it for others, because a client can make up any number of them.
 func (c *call) hasTopic() bool {
-	topic, ok := topicOf(c.subject)
-	return !ok || c.who.Context.Image().Topic(topic) != nil
+	if topic, ok := namedTopic(c.subject); ok {
+		return c.who.Context.Image().Topic(topic) != nil
+	}
+	return c.subject == "" || c.who.IsSuper()
 }
 
 // sees reports whether a caller may read a subject. Lists leave out the subjects that it may not read.
 func sees(c *request.Caller, subject string) bool {
-	if topic, ok := topicOf(subject); ok {
+	if topic, ok := topicOf(c, subject); ok {
 		return c.Sees(acl.Describe, acl.Resource{Type: acl.TopicResource, Name: topic})
 	}
 	return c.IsSuper()
@@ -39,7 +50,7 @@ func sees(c *request.Caller, subject string) bool {
 // check returns an error unless a caller may do op to a subject. It needs that right to the subject's topic. Subjects
 // without a topic are for super users only.
 func check(c *request.Caller, op acl.Operation, subject string) error {
-	topic, ok := topicOf(subject)
+	topic, ok := topicOf(c, subject)
 	if ok && c.May(op, acl.Resource{Type: acl.TopicResource, Name: topic}) || !ok && c.MayAsSuper(op, "Subject:"+subject) {
 		return nil
 	}
@@ -57,6 +68,6 @@ func checkCluster(c *request.Caller) error {
 // mayWrite reports whether a caller may register schemas of a subject. Unlike check, it does not log or record a
 // refusal.
 func mayWrite(c *request.Caller, subject string) bool {
-	topic, ok := topicOf(subject)
+	topic, ok := topicOf(c, subject)
 	return ok && c.Sees(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic}) || c.IsSuper()
 }
