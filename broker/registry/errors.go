@@ -43,9 +43,11 @@ const (
 	codeInvalidMode        = 42204
 	codeNotPermitted       = 42205
 	codeReferenced         = 42206
+	codeIDTaken            = 42207
 	codeInvalidSubject     = 42208
 	codeSchemaTooLarge     = 42209
 	codeInvalidRules       = 42210
+	codeContextNotEmpty    = 42211
 	codeStoreFailed        = 50001
 	codeStoreTimedOut      = 50002
 	codeUnprocessable      = http.StatusUnprocessableEntity

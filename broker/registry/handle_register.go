@@ -2,7 +2,8 @@ package registry
 
 import (
 	"encoding/json"
-	"net/http"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -13,12 +14,14 @@ import (
 
 // candidate is a schema that a client has sent, to register it or to compare it.
 type candidate struct {
+	context    string // of the subject
 	kind       string // the type
 	text       string // the text that would be written to the topic
 	references []Reference
 	form       string // see formOf
-	lacksTopic bool   // the topic of the subject does not exist
+	lacksTopic bool   // see call.hasTopic
 	parsed     content
+	id, number int // that the client has chosen for an import; 0 for none
 }
 
 // candidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
@@ -37,14 +40,20 @@ func (c *call) candidate() (s candidate, err error) {
 		case name == "schema" || name == "schemaType" || name == "references" || isEmpty(value):
 		case name == "ruleSet":
 			return s, errorf(codeInvalidRules, "This registry does not support rules")
-		case (name == "id" || name == "version") && c.Method == http.MethodPost && strings.HasSuffix(c.Pattern, "/versions"):
-			return s, errorf(codeNotPermitted, "Subject %s is not in import mode", c.subject)
+		case name == "id" && c.Pattern == registerPattern:
+			if json.Unmarshal(value, &s.id) != nil || s.id < 1 || s.id > math.MaxInt32 {
+				return s, errorf(codeUnprocessable, "The id is not a number between 1 and 2^31-1")
+			}
+		case name == "version" && c.Pattern == registerPattern:
+			if json.Unmarshal(value, &s.number) != nil || s.number < 1 || s.number > math.MaxInt32 {
+				return s, errorf(codeInvalidVersion, "The version is not a number between 1 and 2^31-1")
+			}
 		case name == "id" || name == "version" || name == "subject": // fields of an earlier response that the client sends back
 		default:
 			return s, errorf(codeUnprocessable, "This registry does not support %.100q", name)
 		}
 	}
-	s.kind = typeAvro
+	s.context, s.kind = contextOf(c.subject), typeAvro
 	if kind := fields["schemaType"]; !isEmpty(kind) {
 		if json.Unmarshal(kind, &s.kind) != nil || !slices.Contains(schemaTypes, s.kind) {
 			return s, errorf(codeInvalidSchema, "Invalid schema type %.100s: this registry has %s", kind, strings.Join(schemaTypes, ", "))
@@ -84,9 +93,9 @@ func (s *candidate) read(text string, imports []document.Import, normalize bool)
 	}
 	s.text = s.parsed.Text(normalize)
 	if p, ok := s.parsed.(protobufContent); ok { // to parse it again would take half as long as all before
-		s.form = digestOf(s.kind, p.Form(), s.references)
+		s.form = digestOf(s.kind, p.Form(), resolve(s.context, s.references))
 	} else {
-		s.form = formOf(s.kind, s.text, s.references)
+		s.form = formOf(s.kind, s.text, resolve(s.context, s.references))
 	}
 	return nil
 }
@@ -100,15 +109,15 @@ func (c *call) references(s *candidate, field json.RawMessage) (imports []docume
 		return nil, errorf(codeUnprocessable, "\"references\" is not a list of at most %d objects with name, subject and version", maxImports)
 	}
 	for _, r := range s.references {
-		if err := checkSubject(r.Subject); err != nil {
+		if err := checkSubject(s.context, r.Subject, true); err != nil {
 			return nil, err
 		}
 	}
 	err = c.view(func(state *State) error {
-		imports, err = state.imports(s.references)
+		imports, err = state.imports(s.context, s.references)
 		return err
 	})
-	for _, r := range s.references { // after view, because the caller may see a subject for what refers to it
+	for _, r := range resolve(s.context, s.references) { // after view, because the caller may see a subject for what refers to it
 		if err := c.checkReadable(r.Subject, r.Version); err != nil {
 			return nil, err
 		}
@@ -146,6 +155,8 @@ type idAnswer struct {
 	ID int `json:"id"`
 }
 
+const registerPattern = "POST /subjects/{subject}/versions"
+
 // register makes a schema the newest version of a subject, unless the subject has it already.
 func (c *call) register() (any, error) {
 	if err := check(c.who, acl.Write, c.subject); err != nil {
@@ -155,6 +166,10 @@ func (c *call) register() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	given.lacksTopic = !c.hasTopic()
+	if given.id != 0 || given.number != 0 {
+		return idAnswer{given.id}, c.importVersion(given)
+	}
 	var known *Version
 	if err := c.view(func(s *State) error { known = s.find(c.subject, given.form, false); return nil }); err != nil {
 		return nil, err
@@ -162,13 +177,32 @@ func (c *call) register() (any, error) {
 	if known != nil {
 		return idAnswer{known.Schema.ID}, nil
 	}
-	given.lacksTopic = !c.hasTopic()
+	if err := c.checkContext(); err != nil {
+		return nil, err
+	}
 	var id int
 	err = c.who.Administer(c.resource(), "register a schema", func() (err error) {
 		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
 		return err
 	})
 	return idAnswer{id}, err
+}
+
+// importVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
+// all subjects of a context share its ids: a caller could take those that the records of other topics have, or the last one.
+func (c *call) importVersion(given candidate) error {
+	if err := c.view(func(s *State) error { return s.checkMode(c.subject, modeImport) }); err != nil {
+		return err
+	}
+	if given.id == 0 {
+		return errorf(codeNotPermitted, "Subject %s is in IMPORT mode, in which a schema needs an id", c.subject)
+	}
+	if err := checkCluster(c.who); err != nil {
+		return err
+	}
+	return c.who.Administer(c.resource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
+		return c.h.store.change(c.Context(), func(s *State) ([]record, error) { return s.importVersion(c.subject, given) })
+	})
 }
 
 // checkCompatibility answers whether a schema is compatible with one version, or with all versions that count at the

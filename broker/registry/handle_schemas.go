@@ -56,14 +56,14 @@ func answerOf(v *Version) versionAnswer {
 // serialized format of Protobuf schemas, which is a descriptor in base64.
 func (c *call) answerWith(s *Schema) (a schemaAnswer, err error) {
 	a = s.answer()
-	switch format := c.URL.Query().Get("format"); {
+	switch format := c.query.Get("format"); {
 	case format == "" || format == "ignore_extensions" || format == "resolved" && len(s.References) == 0:
 		return a, nil
 	case format != "serialized" || s.Type != typeProtobuf:
 		return a, errorf(codeUnprocessable, "This registry does not support the format %.100s of %.100s", format, s.Type)
 	}
 	var imports []document.Import
-	if err := c.view(func(state *State) error { imports, err = state.imports(s.References); return err }); err != nil {
+	if err := c.view(func(state *State) error { imports, err = state.imports(s.Context, s.References); return err }); err != nil {
 		return a, err
 	}
 	busy := c.work().do(func() {
@@ -93,12 +93,12 @@ func (c *call) wantsDeleted() (deleted, only bool) {
 }
 
 func (c *call) listSubjects() (any, error) {
-	prefix := strings.TrimPrefix(c.URL.Query().Get("subjectPrefix"), ":*:")
+	selects := c.selection(anyContext)
 	deleted, only := c.wantsDeleted()
 	var names []string
 	err := c.view(func(s *State) error {
 		names = slices.DeleteFunc(s.Subjects(deleted), func(name string) bool {
-			return !strings.HasPrefix(name, prefix) || only && len(s.Versions(name, false)) > 0 || !sees(c.who, name)
+			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !sees(c.who, name)
 		})
 		return nil
 	})
@@ -181,7 +181,7 @@ func (c *call) getReferencedBy() (any, error) {
 	ids := []int{}
 	c.h.store.View(func(s *State) {
 		for _, by := range s.referencedBy(v, false) {
-			if sees(c.who, by.Subject) {
+			if by.Schema.Context == v.Schema.Context && sees(c.who, by.Subject) { // other contexts have other ids
 				ids = append(ids, by.Schema.ID)
 			}
 		}
@@ -190,12 +190,12 @@ func (c *call) getReferencedBy() (any, error) {
 }
 
 func (c *call) listSchemas() (any, error) {
-	prefix := strings.TrimPrefix(c.URL.Query().Get("subjectPrefix"), ":*:")
+	selects := c.selection("")
 	deleted, _ := c.wantsDeleted()
 	var list versionList
 	err := c.view(func(s *State) error {
 		for _, name := range s.Subjects(deleted) {
-			if !strings.HasPrefix(name, prefix) || !sees(c.who, name) {
+			if !selects(name) || !sees(c.who, name) {
 				continue
 			}
 			versions := s.Versions(name, deleted)
@@ -209,43 +209,48 @@ func (c *call) listSchemas() (any, error) {
 	return versionList(page(c, list)), err
 }
 
-// schema returns the schema with the id in the path. The schema of an id does not change, so the topic is read only if
-// the id is not known yet or the caller may not see it. A caller may read an id if it may read any subject that has the
-// id, or had it.
-func (c *call) schema() (found *Schema, err error) {
+// schema returns the schema with the id in the path; see State.readable. The schema of an id does not change, so the topic
+// is not read if the context that the request names has the id, and the caller may see it.
+func (c *call) schema() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
 	if err != nil {
 		return nil, schemaNotFound()
 	}
-	subjects := func() (names []string) {
-		c.h.store.View(func(s *State) {
-			if found = s.schemas[id]; found != nil {
-				for name := range found.subjects {
-					names = append(names, name)
-				}
-			}
-		})
-		return names
+	asked := c.query.Get("subject")
+	subject := qualify(c.within.context, asked)
+	context, searches := contextOf(subject), asked != "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
+	var found []*Schema
+	look := func(s *State) {
+		found = s.readable(id, subject, searches, func(name string) bool { return sees(c.who, name) })
 	}
-	names := subjects()
-	visible := func() bool { return slices.ContainsFunc(names, func(name string) bool { return sees(c.who, name) }) }
-	if found == nil || !visible() {
-		if err := c.refresh(); err != nil {
-			return nil, err
+	if c.h.store.View(look); len(found) == 1 && found[0].Context == context {
+		return found[0], nil
+	}
+	if err := c.refresh(); err != nil {
+		return nil, err
+	}
+	switch c.h.store.View(look); len(found) {
+	case 0:
+		return c.hiddenSchema(id, subject)
+	case 1:
+		return found[0], nil
+	}
+	return nil, errorf(codeInvalidSubject, "The id %d has different schemas in the contexts %s and %s: name the context in the subject or in the address of the registry",
+		id, labelOf(found[0].Context), labelOf(found[1].Context))
+}
+
+// hiddenSchema refuses an id that the caller sees in no subject, unless the ACLs are in a dry run.
+func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
+	c.h.store.View(func(s *State) {
+		if found = s.space(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
+			subject = slices.Min(slices.Collect(maps.Keys(found.subjects)))
 		}
-		if names = subjects(); found == nil {
-			return nil, schemaNotFound()
-		}
-		if !visible() {
-			slices.Sort(names)
-			name := names[0]
-			if asked := c.URL.Query().Get("subject"); slices.Contains(names, asked) {
-				name = asked
-			}
-			if err := check(c.who, acl.Describe, name); err != nil { // logs which ACL would allow it
-				return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id) // the caller may not know their names
-			}
-		}
+	})
+	if found == nil {
+		return nil, schemaNotFound()
+	}
+	if err := check(c.who, acl.Describe, subject); err != nil { // logs which ACL would allow it
+		return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id) // the caller may not know their names
 	}
 	return found, nil
 }
@@ -259,8 +264,11 @@ func (c *call) getSchema() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.Context != contextOf(qualify(c.within.context, c.query.Get("subject"))) {
+		a.References = resolve(s.Context, s.References) // the client would look for them in the default context
+	}
 	if c.flag("fetchMaxId") {
-		c.h.store.View(func(s *State) { a.MaxID = s.maxID })
+		c.h.store.View(func(state *State) { a.MaxID = state.space(s.Context).maxID })
 	}
 	if c.flag("includeSubjects") { // Karapace's REST proxy asks so, and fails without the list
 		a.Subjects, err = c.subjectsOf()

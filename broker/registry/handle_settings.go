@@ -13,18 +13,16 @@ type levelAnswer struct {
 }
 
 func (c *call) getLevel() (any, error) {
-	if c.subject != "" {
+	if !isContext(c.subject) {
 		if err := check(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
 	}
 	var level Level
 	err := c.view(func(s *State) error {
-		own := true
-		if level = s.GlobalLevel(); c.subject != "" {
-			level, own = s.Level(c.subject)
-		}
-		if !own && !c.flag("defaultToGlobal") {
+		own := false
+		level, own = s.Level(c.subject)
+		if c.subject != "" && !own && !c.flag("defaultToGlobal") {
 			return noSubjectLevel(c.subject)
 		}
 		return nil
@@ -32,7 +30,7 @@ func (c *call) getLevel() (any, error) {
 	return levelAnswer{level}, err
 }
 
-// putLevel sets the level of a subject, or the global one. If the level is in force already, the right to write is
+// putLevel sets the level of a subject or of a context. If the level is in force already, the right to write is
 // enough, because a client for Node sets the level after it has registered the first schema of a subject.
 func (c *call) putLevel() (any, error) {
 	fields, err := c.body()
@@ -55,6 +53,9 @@ func (c *call) putLevel() (any, error) {
 	}
 	for {
 		mayAlter, err := c.mayPutLevel(level)
+		if err == nil {
+			err = c.checkContext()
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +81,7 @@ func (c *call) putLevel() (any, error) {
 // mayPutLevel returns an error unless the caller may set a level. If mayAlter is false, it may do so only while the level
 // is in force already.
 func (c *call) mayPutLevel(level Level) (mayAlter bool, err error) {
-	if c.subject == "" {
+	if isContext(c.subject) {
 		return true, checkCluster(c.who)
 	}
 	same := false
@@ -93,9 +94,9 @@ func (c *call) mayPutLevel(level Level) (mayAlter bool, err error) {
 	return true, check(c.who, acl.Alter, c.subject)
 }
 
-// mayAlter returns an error unless the caller may alter the settings of the subject, or the global ones.
+// mayAlter returns an error unless the caller may alter the settings of the subject, or of the whole context.
 func (c *call) mayAlter() error {
-	if c.subject == "" {
+	if isContext(c.subject) {
 		return checkCluster(c.who)
 	}
 	return check(c.who, acl.Alter, c.subject)
@@ -120,7 +121,7 @@ type modeAnswer struct {
 }
 
 func (c *call) getMode() (any, error) {
-	if c.subject != "" {
+	if !isContext(c.subject) {
 		if err := check(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
@@ -137,7 +138,7 @@ func (c *call) getMode() (any, error) {
 	return modeAnswer{mode}, err
 }
 
-// putMode sets the mode of a subject, or the global one.
+// putMode sets the mode of a subject or of a context.
 func (c *call) putMode() (any, error) {
 	if err := c.mayAlter(); err != nil {
 		return nil, err
@@ -149,15 +150,18 @@ func (c *call) putMode() (any, error) {
 	var name string
 	json.Unmarshal(fields["mode"], &name)
 	switch name = strings.ToUpper(name); {
-	case name == "IMPORT" || name == "FORWARD":
-		return nil, errorf(codeNotPermitted, "This registry does not support the mode %s; a copy of the topic %s imports schemas", name, TopicName)
-	case name != modeReadWrite && name != modeReadOnly && (name != modeReadOnlyOverride || c.subject != ""):
-		return nil, errorf(codeInvalidMode, "Invalid mode. Valid values are READWRITE and READONLY, and for all subjects READONLY_OVERRIDE")
+	case name == "FORWARD":
+		return nil, errorf(codeNotPermitted, "This registry does not support the mode %s", name)
+	case name != modeReadWrite && name != modeReadOnly && name != modeImport && (name != modeReadOnlyOverride || !isContext(c.subject)):
+		return nil, errorf(codeInvalidMode, "Invalid mode. Valid values are READWRITE, READONLY and IMPORT, and for all subjects READONLY_OVERRIDE")
+	}
+	if err := c.checkContext(); err != nil {
+		return nil, err
 	}
 	return modeAnswer{name}, c.changeMode(name)
 }
 
-// deleteMode removes the mode of a subject, or the global one, and answers with it.
+// deleteMode removes the mode of a subject or of a context, and answers with it.
 func (c *call) deleteMode() (any, error) {
 	if err := c.mayAlter(); err != nil {
 		return nil, err
@@ -171,6 +175,13 @@ func (c *call) deleteMode() (any, error) {
 
 func (c *call) changeMode(name string) error {
 	return c.who.Administer(c.resource(), "mode="+name, func() error {
-		return c.h.store.change(c.Context(), func(s *State) ([]record, error) { return s.setMode(c.subject, name, c.hasTopic()) })
+		return c.h.store.change(c.Context(), func(s *State) ([]record, error) {
+			if name == modeImport && !c.flag("force") {
+				if err := s.checkImportable(c.subject); err != nil {
+					return nil, err
+				}
+			}
+			return s.setMode(c.subject, name, c.hasTopic())
+		})
 	})
 }

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
@@ -47,7 +45,9 @@ type call struct {
 	*http.Request
 	h       *Handler
 	who     *request.Caller
-	subject string
+	query   url.Values
+	within  prefix
+	subject string // of the path, as the State has it; the context alone if the path names none
 }
 
 // NewHandler returns the API over a store.
@@ -56,14 +56,16 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 	for pattern, answer := range map[string]func(*call) (any, error){
 		"GET /{$}":           func(*call) (any, error) { return struct{}{}, nil },
 		"GET /schemas/types": func(*call) (any, error) { return schemaTypes, nil },
-		"GET /contexts":      func(*call) (any, error) { return []string{"."}, nil },
+
+		"GET /contexts":              (*call).listContexts,
+		"DELETE /contexts/{context}": (*call).deleteContext,
 
 		"GET /subjects":              (*call).listSubjects,
 		"POST /subjects/{subject}":   (*call).lookUp,
 		"DELETE /subjects/{subject}": (*call).deleteSubject,
 
 		"GET /subjects/{subject}/versions":                        (*call).listVersions,
-		"POST /subjects/{subject}/versions":                       (*call).register,
+		registerPattern:                                           (*call).register,
 		"GET /subjects/{subject}/versions/{version}":              (*call).getVersion,
 		"GET /subjects/{subject}/versions/{version}/schema":       (*call).getVersionText,
 		"GET /subjects/{subject}/versions/{version}/referencedby": (*call).getReferencedBy,
@@ -97,6 +99,9 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 	} {
 		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, answer) })
 	}
+	h.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		respond(w, nil, errorf(codeNotFound, "This registry has no %s %s", r.Method, r.URL.Path))
+	})
 	return h
 }
 
@@ -104,19 +109,21 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Clients write a slash too many at the end, or at the beginning if the address that they were given ends with one. The
 	// mux would redirect them, and they would send a POST request again as GET.
-	path := r.URL.EscapedPath()
-	path = "/" + strings.TrimLeft(path, "/")
+	sent := r.URL.EscapedPath()
+	within, path, err := cutPrefix(sent)
+	if err != nil {
+		respond(w, nil, h.public(err))
+		return
+	}
 	if !strings.HasPrefix(path, "/associations/") {
 		path = "/" + strings.Trim(path, "/")
 	}
-	if u, err := url.ParseRequestURI(path); err == nil && path != r.URL.EscapedPath() {
-		u.RawQuery = r.URL.RawQuery
-		r = r.Clone(r.Context())
-		r.URL = u
-	}
-	if _, pattern := h.mux.Handler(r); pattern == "" {
-		respond(w, nil, errorf(codeNotFound, "This registry has no %s %s", r.Method, r.URL.Path))
-		return
+	if path != sent {
+		if u, err := url.ParseRequestURI(path); err == nil {
+			u.RawQuery = r.URL.RawQuery
+			r = r.WithContext(context.WithValue(r.Context(), prefixKey{}, within))
+			r.URL = u
+		}
 	}
 	h.mux.ServeHTTP(w, r)
 }
@@ -124,11 +131,16 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*call) (any, error)) {
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
-	c := &call{Request: r.WithContext(ctx), h: h, who: httpapi.CallerOf(r), subject: r.PathValue("subject")}
+	c := &call{Request: r.WithContext(ctx), h: h, who: httpapi.CallerOf(r), query: r.URL.Query()}
+	c.within, _ = r.Context().Value(prefixKey{}).(prefix)
+	c.subject = qualify(c.within.context, r.PathValue("subject"))
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "SchemaRegistry " + r.Method + " " + pattern
 	var body any
-	err := checkSubject(c.subject)
+	var err error
+	if given := r.PathValue("subject"); given != "" {
+		err = checkSubject(c.within.context, given, strings.Contains(pattern, "/subjects/"))
+	}
 	if err == nil {
 		body, err = answer(c)
 	}
@@ -162,6 +174,10 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 	if err != nil {
 		body, status = err, err.Status()
 	}
+	if body == (noContent{}) {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
 	w.Header().Set("Content-Type", contentType)
 	if list, ok := body.(versionList); ok {
 		list.writeTo(w)
@@ -172,6 +188,9 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 	w.WriteHeader(status)
 	w.Write(encoded)
 }
+
+// noContent is the response to what succeeds without a result.
+type noContent struct{}
 
 // versionList is a response with whole schemas. All of them together can take hundreds of megabytes, so each is encoded
 // when it is sent.
@@ -189,30 +208,20 @@ func (l versionList) writeTo(w io.Writer) {
 	io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
 }
 
-func checkSubject(subject string) error {
-	switch {
-	case strings.HasPrefix(subject, ":"):
-		return errorf(codeInvalidSubject, "The specified subject %.1000q is not a valid subject: this registry has no contexts", subject)
-	case subject == highestID, len(subject) > 1000, !utf8.ValidString(subject), strings.ContainsFunc(subject, unicode.IsControl):
-		return errorf(codeInvalidSubject, "The specified subject %.1000q is not a valid subject", subject)
-	}
-	return nil
-}
-
 func (c *call) work() work {
 	return work{c.h.turns, auth.Origin{Listener: c.who.Listener, Address: c.who.Host}}
 }
 
 // resource names the subject of a change for the audit log.
 func (c *call) resource() string {
-	if c.subject == "" {
-		return "Subject:*"
+	if isContext(c.subject) {
+		return "Subject:" + c.subject + "*"
 	}
 	return "Subject:" + c.subject
 }
 
 // flag reports whether a parameter is true. It ignores case, because Python clients write True.
-func (c *call) flag(name string) bool { return strings.EqualFold(c.URL.Query().Get(name), "true") }
+func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(name), "true") }
 
 // refresh brings the State up to date. To read a large topic for the first time may take longer than a change of leaders.
 func (c *call) refresh() error {
@@ -256,7 +265,7 @@ func (c *call) version() (int, error) {
 // page returns the part of a list that the parameters limit and offset select.
 func page[T any](c *call, list []T) []T {
 	number := func(name string) int {
-		n, err := strconv.Atoi(c.URL.Query().Get(name))
+		n, err := strconv.Atoi(c.query.Get(name))
 		if err != nil {
 			return -1
 		}

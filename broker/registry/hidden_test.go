@@ -45,7 +45,7 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 		next  = `{"schema":"{\"type\":\"record\",\"name\":\"Price\",\"fields\":[{\"name\":\"a\",\"type\":\"int\",\"default\":1}]}"}`
 		user  = `{"schema":"{\"type\":\"array\",\"items\":\"Price\"}","references":[{"name":"Price","subject":"%s","version":%d}]}`
 	)
-	hidden := []string{"hidden-value", "Hidden"} // of a topic, and of none
+	hidden := []string{"hidden-value", "Hidden", ":.dev:hidden-value"} // of a topic, of none, and in a context
 	var calls []hiddenCall
 	for _, caller := range []string{"bob", "carl"} {
 		add := func(method, path, body string) { calls = append(calls, hiddenCall{caller, method, path, body}) }
@@ -66,7 +66,8 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 				}
 			}
 		}
-		for _, path := range []string{"/subjects", "/subjects?deleted=true", "/schemas", "/schemas?deleted=true", "/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions"} {
+		for _, path := range []string{"/subjects", "/subjects?deleted=true", "/schemas", "/schemas?deleted=true", "/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions",
+			"/contexts", "/contexts/.dev/subjects", "/schemas?subjectPrefix=:*:", "/schemas/ids/1?subject=hidden-value"} {
 			add("GET", path, "")
 		}
 	}
@@ -78,6 +79,7 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 		}
 	}
 	change("POST", "/subjects/orders-value/versions", `{"schema":"\"string\""}`)
+	change("PUT", "/mode/:.dev:", `{"mode":"READWRITE"}`)
 	before := make([]string, len(calls))
 	for i := range calls {
 		before[i] = calls[i].answer(t, b)

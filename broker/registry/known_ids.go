@@ -42,7 +42,7 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 // removeKnown looks at the current State. It reports whether that has never had a schema.
 func (s *Store) removeKnown(subject string, ids map[int32]bool) (isEmpty bool) {
 	s.mu.RLock()
-	versions, isEmpty := s.state.subjects[subject], s.state.maxID == 0
+	versions, isEmpty := s.state.subjects[subject], s.state.space("").maxID == 0
 	s.mu.RUnlock()
 	for _, v := range slices.Backward(versions) {
 		if delete(ids, int32(v.Schema.ID)); len(ids) == 0 {

@@ -29,7 +29,7 @@ func (s *Store) register(ctx context.Context, w work, subject string, given cand
 			return 0, err
 		}
 		err = s.change(ctx, func(s *State) (records []record, err error) {
-			if err := s.checkWritable(subject); err != nil {
+			if err := s.checkMode(subject, modeReadWrite); err != nil {
 				return nil, err
 			}
 			if known := s.find(subject, given.form, false); known != nil {
@@ -61,7 +61,7 @@ func (s *Store) incompatible(ctx context.Context, w work, next candidate, level 
 			return nil, err
 		}
 		var imports []document.Import
-		s.View(func(s *State) { imports, err = s.imports(v.Schema.References) })
+		s.View(func(s *State) { imports, err = s.imports(v.Schema.Context, v.Schema.References) })
 		if err != nil {
 			return nil, err
 		}

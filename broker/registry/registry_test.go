@@ -554,7 +554,7 @@ func TestPathsAndModes(t *testing.T) {
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 422, `{"error_code":42205`},
 		{"PUT", "/config/t-value", `{"compatibility":"NONE"}`, 422, `{"error_code":42205`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `{"id":1}`},
-		{"PUT", "/mode/t-value", `{"mode":"IMPORT"}`, 422, `{"error_code":42205`},
+		{"PUT", "/mode/t-value", `{"mode":"FORWARD"}`, 422, `{"error_code":42205`},
 		{"PUT", "/mode/t-value", `{"mode":"nothing"}`, 422, `{"error_code":42204`},
 		{"DELETE", "/mode/t-value", "", 200, `{"mode":"READONLY"}`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},

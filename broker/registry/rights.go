@@ -7,12 +7,14 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// topicOf returns the topic whose rights a subject has. It reports false for a subject that is for super users only.
+// topicOf returns the topic whose rights a subject has. It is the same in all contexts. topicOf reports false for a
+// subject that is for super users only.
 func topicOf(c *request.Caller, subject string) (topic string, ok bool) {
-	if topic, ok := namedTopic(subject); ok {
-		return topic, true
+	_, name := split(subject)
+	if topic, ok := namedTopic(name); ok || name == "" {
+		return topic, ok
 	}
-	return c.Context.Config().Broker().SubjectTopics.Topic(subject)
+	return c.Context.Config().Broker().SubjectTopics.Topic(name)
 }
 
 // namedTopic returns the topic whose records use the schemas of a subject. By default serializers name subjects
@@ -31,12 +33,12 @@ func namedTopic(subject string) (topic string, ok bool) {
 }
 
 // hasTopic reports whether the subject may use the memory that is reserved for topics that exist. Each topic has two such
-// subjects. Only super users may use it for others, because a client can make up any number of them.
+// subjects, in the default context. Only super users may use it for others, because a topic can have many of them.
 func (c *call) hasTopic() bool {
 	if topic, ok := namedTopic(c.subject); ok {
 		return c.who.Context.Image().Topic(topic) != nil
 	}
-	return c.subject == "" || c.who.IsSuper()
+	return isContext(c.subject) || c.who.IsSuper()
 }
 
 // sees reports whether a caller may read a subject. Lists leave out the subjects that it may not read.
@@ -63,6 +65,22 @@ func checkCluster(c *request.Caller) error {
 		return nil
 	}
 	return errorf(codeForbidden, "User is denied operation %s on the cluster", acl.Alter.Name())
+}
+
+// checkContext returns an error if a change of the subject would create its context, and the caller may not alter the
+// cluster. In a context of its own making, a client would be free of the levels and the modes that apply to it.
+func (c *call) checkContext() error {
+	context, exists := contextOf(c.subject), false
+	if context == "" {
+		return nil
+	}
+	if err := c.view(func(s *State) error { exists = s.hasContext(context); return nil }); err != nil || exists {
+		return err
+	}
+	if checkCluster(c.who) != nil {
+		return errorf(codeForbidden, "There is no context %s, and user is denied operation %s on the cluster, which creates one", labelOf(context), acl.Alter.Name())
+	}
+	return nil
 }
 
 // mayWrite reports whether a caller may register schemas of a subject. Unlike check, it does not log or record a

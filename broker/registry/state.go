@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// Schema is a text with its id. Versions with the same text share the id, in all subjects.
+// Schema is a text with its id. Versions with the same text share the id, in all subjects of a context.
 type Schema struct {
+	Context    string // see split
 	ID         int
 	Type       string // AVRO, JSON or PROTOBUF
 	Text       string
@@ -41,12 +42,10 @@ type Version struct {
 // changed, so a reader may keep one.
 type State struct {
 	subjects map[string][]*Version
-	schemas  map[int]*Schema
-	ids      map[string][]int        // by Schema.form, in order; several if another registry has assigned them to equal schemas
+	contexts map[string]*idSpace
 	users    map[place]map[place]int // the versions whose schemas refer to a version, and how often
-	configs  map[string]config       // by subject; "" is the global one
+	configs  map[string]config       // by subject, or by context
 	modes    map[string]mode         // the same
-	maxID    int                     // the highest id that was ever assigned
 
 	// size is about how many bytes of memory all schemas, versions, levels and modes take, without the schemas in gone.
 	size int
@@ -58,7 +57,7 @@ type State struct {
 }
 
 func newState() *State {
-	return &State{subjects: map[string][]*Version{}, schemas: map[int]*Schema{}, ids: map[string][]int{}, users: map[place]map[place]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes}
+	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[place]map[place]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes}
 }
 
 // entryBytes is about how many bytes of memory a version, a schema, a level or a mode takes without its texts.
@@ -116,8 +115,9 @@ func (s *State) use(v *Version) {
 		s.size += schema.size
 	}
 	schema.versions++
+	s.ownSpace(schema.Context).versions++
 	s.size += v.size
-	for _, r := range schema.References {
+	for _, r := range resolve(schema.Context, schema.References) {
 		to := place{r.Subject, r.Version}
 		if s.users[to] == nil {
 			s.users[to] = map[place]int{}
@@ -138,8 +138,9 @@ const maxGoneBytes = 16 << 20
 func (s *State) drop(v *Version) {
 	schema := v.Schema
 	schema.versions--
+	s.ownSpace(schema.Context).versions--
 	s.size -= v.size
-	for _, r := range schema.References {
+	for _, r := range resolve(schema.Context, schema.References) {
 		to, by := place{r.Subject, r.Version}, place{v.Subject, v.Number}
 		if s.users[to][by]--; s.users[to][by] == 0 {
 			delete(s.users[to], by)
@@ -151,6 +152,7 @@ func (s *State) drop(v *Version) {
 	if schema.versions > 0 {
 		return
 	}
+	s.ownSpace(schema.Context).retire(schema.ID)
 	s.size -= schema.size
 	s.goneSize += schema.size
 	schema.isGone = true
@@ -168,16 +170,17 @@ func (s *State) drop(v *Version) {
 
 // forget removes a schema from the tables of ids.
 func (s *State) forget(schema *Schema) {
-	if s.schemas[schema.ID] != schema {
+	sp := s.ownSpace(schema.Context)
+	if sp.schemas[schema.ID] != schema {
 		return // another registry has given the id again
 	}
-	delete(s.schemas, schema.ID)
-	ids := slices.DeleteFunc(s.ids[schema.form], func(id int) bool { return id == schema.ID })
+	delete(sp.schemas, schema.ID)
+	ids := slices.DeleteFunc(sp.ids[schema.form], func(id int) bool { return id == schema.ID })
 	if len(ids) == 0 {
-		delete(s.ids, schema.form)
+		delete(sp.ids, schema.form)
 		return
 	}
-	s.ids[schema.form] = ids
+	sp.ids[schema.form] = ids
 }
 
 func (s *State) deleteUpTo(subject string, number int) {

@@ -50,48 +50,100 @@ func (s *State) checkRoom(size int, hasTopic bool) error {
 	return nil
 }
 
-// register returns the id of a new version of a subject, and the record to write. If an equal schema exists, the new
-// version gets its id and its text.
-func (s *State) register(subject string, given candidate) (id int, _ []record, err error) {
-	for _, r := range given.references {
+// register returns the id of a new version of a subject, and the records to write. If the context has an equal schema,
+// the new version gets its id and its text.
+func (s *State) register(subject string, given candidate) (id int, records []record, err error) {
+	sp := s.space(contextOf(subject))
+	if ids := sp.ids[given.form]; len(ids) > 0 {
+		id = ids[0]
+	} else if id = sp.maxID + 1; id > math.MaxInt32 {
+		return 0, nil, errorf(codeStoreFailed, "All ids are taken")
+	}
+	if records, err = s.addVersion(subject, s.nextNumber(subject), id, given); err != nil {
+		return 0, nil, err
+	}
+	return id, records, nil
+}
+
+// importVersion returns the records that add a version with the id that the client has chosen, and with its number unless
+// that is 0. It returns none if the subject has the version already. Compatibility is not checked. Neither an id nor a
+// version that exists gets another schema.
+func (s *State) importVersion(subject string, given candidate) ([]record, error) {
+	if err := s.checkMode(subject, modeImport); err != nil {
+		return nil, err
+	}
+	sp := s.space(contextOf(subject))
+	switch known := sp.schemas[given.id]; {
+	case known != nil && known.form != given.form:
+		return nil, errorf(codeIDTaken, "The id %d belongs to another schema", given.id)
+	case known == nil && given.id <= sp.maxRetired:
+		return nil, errorf(codeIDTaken, "The id %d may have belonged to a schema that was deleted permanently; import into another context", given.id)
+	}
+	if given.number == 0 {
+		if slices.ContainsFunc(s.Versions(subject, false), func(v *Version) bool { return v.Schema.ID == given.id }) {
+			return nil, nil
+		}
+		return s.addVersion(subject, s.nextNumber(subject), given.id, given)
+	}
+	switch v, err := s.Version(subject, given.number, true); {
+	case err == nil && v.Schema.ID != given.id:
+		return nil, errorf(codeNotPermitted, "Version %d of subject '%s' has another id", given.number, subject)
+	case err == nil && !v.Deleted:
+		return nil, nil
+	}
+	return s.addVersion(subject, given.number, given.id, given)
+}
+
+// nextNumber returns the number after that of the last version of a subject.
+func (s *State) nextNumber(subject string) int {
+	if versions := s.subjects[subject]; len(versions) > 0 {
+		return versions[len(versions)-1].Number + 1
+	}
+	return 1
+}
+
+// addVersion returns the records of a version. The id is new, or that of a schema that is equal to the given one.
+func (s *State) addVersion(subject string, number, id int, given candidate) ([]record, error) {
+	if number > math.MaxInt32 {
+		return nil, errorf(codeInvalidVersion, "Subject '%s' has the highest version that there is", subject)
+	}
+	context := contextOf(subject)
+	for _, r := range resolve(context, given.references) {
 		if _, err := s.Version(r.Subject, r.Version, false); err != nil {
-			return 0, nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
+			return nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
 		}
 	}
-	text := given.text
 	own := entryBytes // of the version
 	if len(given.references) > 0 {
 		own += len(mustEncode(given.references)) + nameBytes*len(given.references)
 	}
-	number, size := 1, own+len(text)
+	key, size := mustEncode(schemaKey{"SCHEMA", subject, number, 1}), own+len(given.text)
 	for _, v := range s.subjects[subject] {
-		number, size = v.Number+1, size+v.size+len(v.Schema.Text)
+		if size += v.size + len(v.Schema.Text); v.Number == number {
+			key = v.key // a deleted version comes back; another registry may have written other bytes
+		}
 	}
 	most := maxSubjectBytes
 	if s.size > reservedFrom {
 		most = maxReservedBytes
 	}
 	if size > most {
-		return 0, nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; versions can be deleted permanently", subject, most)
+		return nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; versions can be deleted permanently", subject, most)
 	}
+	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind}
 	size = own
-	if ids := s.ids[given.form]; len(ids) > 0 {
-		id = ids[0]
-		text = s.schemas[id].Text
+	if known := s.space(context).schemas[id]; known != nil {
+		value.Schema, value.References = known.Text, known.References
 	} else {
-		if id = s.maxID + 1; id > math.MaxInt32 {
-			return 0, nil, errorf(codeStoreFailed, "All ids are taken")
-		}
-		size += own + len(text)
+		size += own + len(given.text)
 	}
 	if err := s.checkRoom(size, !given.lacksTopic); err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: text, References: given.references, SchemaType: given.kind}
 	if given.kind == typeAvro {
 		value.SchemaType = ""
 	}
-	return id, []record{{mustEncode(schemaKey{"SCHEMA", subject, number, 1}), mustEncode(value)}}, nil
+	return append(s.creation(subject), record{key, mustEncode(value)}), nil
 }
 
 // deleteSubject returns the numbers of the versions to delete, and the records that delete them.
@@ -130,16 +182,21 @@ func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, reco
 	return numbers, records, nil
 }
 
-// removal returns the records that delete versions permanently.
+// removal returns the records that delete versions of one subject permanently.
 func (s *State) removal(versions []*Version) (records []record) {
+	removed, retired := map[*Schema]int{}, 0
 	for _, v := range versions {
 		records = append(records, record{key: v.key})
-		if v.Schema.ID == s.maxID {
-			name := highestID
-			records = append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, s.maxID})})
+		if removed[v.Schema]++; removed[v.Schema] == v.Schema.versions {
+			retired = max(retired, v.Schema.ID)
 		}
 	}
-	return records
+	if retired == 0 {
+		return records
+	}
+	context := versions[0].Schema.Context
+	name := context + highestID
+	return append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, max(retired, s.space(context).maxRetired)})})
 }
 
 // deleteVersion returns the number of the version to delete, and the records that delete it.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 )
 
 // record is a record to write. A nil value deletes what the key stands for.
@@ -44,9 +43,9 @@ type (
 )
 
 // highestID is a subject name that clients cannot use. A DELETE_SUBJECT record of this subject stores, as its version,
-// the highest id that was ever assigned. It is written when the schema with that id is deleted permanently. Without it
-// the id would be assigned again after compaction has removed the schema's record, and data written with the id would be
-// read with another schema. Other registries take the record for the deletion of a subject that does not exist.
+// the highest id of its context whose last version was deleted permanently. Without it such an id would be assigned or
+// imported again after compaction has removed the schema's record, and data written with the id would be read with
+// another schema. Other registries take the record for the deletion of a subject that does not exist.
 const highestID = "__barnabas_highest_id"
 
 // mustEncode encodes values whose encoding cannot fail: structs of texts and numbers. It does not escape < and >,
@@ -61,9 +60,6 @@ func mustEncode(v any) []byte {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// errContext is the error of apply for a subject in a context. This registry ignores such subjects.
-var errContext = errors.New("this registry has no contexts")
-
 // apply applies one record of the topic to the state. If the record makes no sense, apply returns an error and leaves
 // the state unchanged.
 func (s *State) apply(key, value []byte) error {
@@ -71,6 +67,7 @@ func (s *State) apply(key, value []byte) error {
 		KeyType string  `json:"keytype"`
 		Subject *string `json:"subject"`
 		Version int     `json:"version"`
+		Context string  `json:"context"`
 	}
 	if err := json.Unmarshal(key, &k); err != nil {
 		return fmt.Errorf("the key is not JSON: %w", err)
@@ -81,9 +78,6 @@ func (s *State) apply(key, value []byte) error {
 	subject := ""
 	if k.Subject != nil {
 		subject = *k.Subject
-	}
-	if strings.HasPrefix(subject, ":") {
-		return errContext // ids are separate in each context: the same id can belong to another schema in the default context
 	}
 	switch k.KeyType {
 	case "SCHEMA":
@@ -100,13 +94,15 @@ func (s *State) apply(key, value []byte) error {
 		if err := json.Unmarshal(value, &v); err != nil {
 			return err
 		}
-		if subject == highestID {
-			s.maxID = max(s.maxID, v.Version)
+		if context, name := split(subject); name == highestID {
+			s.ownSpace(context).retire(v.Version)
 			return nil
 		}
 		s.deleteUpTo(subject, v.Version)
 	case "CONFIG":
 		return s.applyConfig(subject, slices.Clone(key), value)
+	case "CONTEXT":
+		return s.applyContext(k.Context, slices.Clone(key), value)
 	case "MODE":
 		return s.applyMode(subject, slices.Clone(key), value)
 	}
@@ -119,31 +115,33 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	if err := errors.Join(json.Unmarshal(value, &v), json.Unmarshal(value, &raw)); err != nil {
 		return err
 	}
-	if subject == "" || number <= 0 || v.ID <= 0 {
+	if isContext(subject) || number <= 0 || v.ID <= 0 {
 		return errors.New("a schema has no subject, version or id")
 	}
 	if v.ID > math.MaxInt32 {
 		return errors.New("an id has more than 31 bits")
 	}
-	schema := s.schemas[v.ID]
+	context := contextOf(subject)
+	sp := s.ownSpace(context)
+	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema {
 		if schema != nil { // another registry has given the id again
 			s.forget(schema)
 		}
-		schema = &Schema{ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
+		schema = &Schema{Context: context, ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
 			Metadata: given(raw["metadata"]), RuleSet: given(raw["ruleSet"]), subjects: map[string]bool{}}
 		if schema.Metadata == nil && schema.RuleSet == nil {
-			schema.form = formOf(schema.Type, schema.Text, schema.References)
+			schema.form = formOf(schema.Type, schema.Text, resolve(context, schema.References))
 		}
 		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
-		s.schemas[v.ID] = schema
+		sp.schemas[v.ID] = schema
 		if schema.form != "" {
-			ids := append(s.ids[schema.form], v.ID)
+			ids := append(sp.ids[schema.form], v.ID)
 			slices.Sort(ids)
-			s.ids[schema.form] = ids
+			sp.ids[schema.form] = ids
 		}
 	}
-	s.maxID = max(s.maxID, v.ID)
+	sp.maxID = max(sp.maxID, v.ID)
 	delete(raw, "schema") // Schema.Text has it
 	size := entryBytes + nameBytes*len(schema.References)
 	for _, field := range raw {

@@ -15,14 +15,22 @@ type Reference struct {
 	Version int    `json:"version"`
 }
 
+// resolve returns the references of a schema of a context with subjects as the State has them; nil for none.
+func resolve(context string, references []Reference) (resolved []Reference) {
+	for _, r := range references {
+		resolved = append(resolved, Reference{r.Name, qualify(context, r.Subject), r.Version})
+	}
+	return resolved
+}
+
 // place names a version.
 type place struct {
 	subject string
 	number  int
 }
 
-// imports returns the schemas that references refer to, and those that these refer to, which come first.
-func (s *State) imports(references []Reference) (list []document.Import, err error) {
+// imports returns the schemas that references in a context refer to, and those that these refer to, which come first.
+func (s *State) imports(context string, references []Reference) (list []document.Import, err error) {
 	seen, size := map[string]Reference{}, 0
 	var add func(references []Reference) error
 	add = func(references []Reference) error {
@@ -41,14 +49,14 @@ func (s *State) imports(references []Reference) (list []document.Import, err err
 			if size += len(v.Schema.Text); size > document.MaxTextBytes || len(seen) > maxImports {
 				return errorf(codeSchemaTooLarge, "The schemas that the references refer to have more than %d bytes, or are more than %d", document.MaxTextBytes, maxImports)
 			}
-			if err := add(v.Schema.References); err != nil {
+			if err := add(resolve(v.Schema.Context, v.Schema.References)); err != nil {
 				return err
 			}
 			list = append(list, document.Import{Name: r.Name, Text: v.Schema.Text})
 		}
 		return nil
 	}
-	return list, add(references)
+	return list, add(resolve(context, references))
 }
 
 // maxImports limits how many other schemas one needs.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 )
 
 type config struct {
@@ -75,15 +76,11 @@ func (s *State) applyMode(subject string, key, value []byte) error {
 	return nil
 }
 
-// GlobalLevel returns the level of subjects that have none of their own.
-func (s *State) GlobalLevel() Level { return cmp.Or(s.configs[""].level, Backward) }
-
-// Level returns the level that is in force for a subject, and whether it is the subject's own.
+// Level returns the level that is in force for a subject or a context, and whether it is its own. As in Confluent's
+// registry, other contexts do not inherit from the default one.
 func (s *State) Level(subject string) (level Level, own bool) {
-	if c := s.configs[subject]; c.level != "" {
-		return c.level, true
-	}
-	return s.GlobalLevel(), false
+	level = s.configs[subject].level
+	return cmp.Or(level, s.configs[contextOf(subject)].level, s.configs[globalContext].level, Backward), level != ""
 }
 
 // Modes that this registry can set. Others come from a topic of Confluent's registry; then nothing can be changed
@@ -91,28 +88,55 @@ func (s *State) Level(subject string) (level Level, own bool) {
 const (
 	modeReadWrite        = "READWRITE"
 	modeReadOnly         = "READONLY"
-	modeReadOnlyOverride = "READONLY_OVERRIDE" // only global; it also holds for subjects with a mode of their own
+	modeReadOnlyOverride = "READONLY_OVERRIDE" // of a context; it also holds for subjects with a mode of their own, and that of the default context for all
+	modeImport           = "IMPORT"            // clients choose the ids
 )
 
-// Mode returns the mode of a subject, or the global one if subject is "", and whether it is the subject's own. Changes
-// are possible only in the mode READWRITE.
+// Mode returns the mode that is in force for a subject or a context, and whether it is its own. It is inherited as a
+// level is.
 func (s *State) Mode(subject string) (mode string, own bool) {
-	global := cmp.Or(s.modes[""].name, modeReadWrite)
-	if m := s.modes[subject].name; m != "" && global != modeReadOnlyOverride {
-		return m, true
+	context := contextOf(subject)
+	for _, above := range [...]string{globalContext, "", context} {
+		if s.modes[above].name == modeReadOnlyOverride {
+			return modeReadOnlyOverride, above == subject
+		}
 	}
-	return global, false
+	mode = s.modes[subject].name
+	return cmp.Or(mode, s.modes[context].name, s.modes[globalContext].name, modeReadWrite), mode != ""
 }
 
+// checkWritable returns an error unless the mode allows deletions and other levels.
 func (s *State) checkWritable(subject string) error {
-	if mode, _ := s.Mode(subject); mode != modeReadWrite {
-		return errorf(codeNotPermitted, "Subject %s is in %s mode", subject, mode)
+	return s.checkMode(subject, modeReadWrite, modeImport)
+}
+
+// checkMode returns an error unless one of some modes is in force.
+func (s *State) checkMode(subject string, allowed ...string) error {
+	if mode, _ := s.Mode(subject); !slices.Contains(allowed, mode) {
+		return errorf(codeNotPermitted, "Subject %s is in %s mode, not in %s mode", subject, mode, allowed[0])
 	}
 	return nil
 }
 
-// setMode returns the record that sets the mode of a subject, or the global mode if subject is "". An empty mode removes
-// it. For hasTopic see checkRoom.
+// checkImportable returns an error if a subject or a context has versions, unless it is in the mode IMPORT already.
+func (s *State) checkImportable(subject string) error {
+	if mode, _ := s.Mode(subject); mode == modeImport {
+		return nil
+	}
+	names := []string{subject}
+	if isContext(subject) {
+		names = slices.Collect(maps.Keys(s.subjects))
+	}
+	for _, name := range names {
+		if (name == subject || contextOf(name) == subject || subject == globalContext) && len(s.Versions(name, false)) > 0 {
+			return errorf(codeNotPermitted, "Cannot import since found existing subjects; force=true allows it")
+		}
+	}
+	return nil
+}
+
+// setMode returns the record that sets the mode of a subject or of a context. An empty mode removes it.
+// For hasTopic see checkRoom.
 func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
 	m, ok := s.modes[subject]
 	if !ok {
@@ -130,17 +154,16 @@ func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
 	if name == "" {
 		return []record{{key: m.key}}, nil
 	}
-	return []record{{m.key, mustEncode(struct {
+	return append(s.creation(subject), record{m.key, mustEncode(struct {
 		Mode string `json:"mode"`
-	}{name})}}, nil
+	}{name})}), nil
 }
 
 func noSubjectMode(subject string) *Error {
 	return errorf(codeNoSubjectMode, "Subject '%s' does not have subject-level mode configured", subject)
 }
 
-// setLevel returns the record that sets the level of a subject, or the global level if subject is "". For hasTopic see
-// checkRoom.
+// setLevel returns the record that sets the level of a subject or of a context. For hasTopic see checkRoom.
 func (s *State) setLevel(subject string, level Level, hasTopic bool) ([]record, error) {
 	c, ok := s.configs[subject]
 	if ok && c.level == level {
@@ -154,7 +177,7 @@ func (s *State) setLevel(subject string, level Level, hasTopic bool) ([]record, 
 		key, value = mustEncode(keyOf("CONFIG", subject)), map[string]json.RawMessage{}
 	}
 	value["compatibilityLevel"] = mustEncode(level)
-	return []record{{key, mustEncode(value)}}, nil
+	return append(s.creation(subject), record{key, mustEncode(value)}), nil
 }
 
 // keyOf returns the key of a setting of a subject, or of the global one if subject is "".
@@ -165,16 +188,16 @@ func keyOf(keyType, subject string) subjectKey {
 	return subjectKey{keyType, &subject, 0}
 }
 
-// removeLevel returns the level that a subject has had, and the record that removes it.
+// removeLevel returns the level that a subject or a context has had, and the record that removes it.
 func (s *State) removeLevel(subject string) (Level, []record, error) {
-	c, ok := s.configs[subject]
-	if !ok {
-		if subject == "" {
-			return s.GlobalLevel(), nil, nil
-		}
-		return "", nil, noSubjectLevel(subject)
+	level, _ := s.Level(subject)
+	switch c, ok := s.configs[subject]; {
+	case ok:
+		return level, []record{{key: c.key}}, nil
+	case subject == "":
+		return level, nil, nil
 	}
-	return cmp.Or(c.level, s.GlobalLevel()), []record{{key: c.key}}, nil
+	return "", nil, noSubjectLevel(subject)
 }
 
 func noSubjectLevel(subject string) *Error {

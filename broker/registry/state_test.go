@@ -51,12 +51,12 @@ func TestDeletedSchemasGiveTheirSpaceBack(t *testing.T) {
 			t.Fatalf("id %d, want %d", id, i+2)
 		}
 		deleteForGood(t, s, "t-value")
-		if s.schemas[i+2] == nil {
+		if s.space("").schemas[i+2] == nil {
 			t.Error("a schema whose records may still be there is gone at once")
 		}
 	}
-	if s.size != before || s.goneSize > s.maxGone || len(s.schemas) > 20 || len(s.ids) != len(s.schemas) || len(s.gone) != len(s.schemas)-1 {
-		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms", s.size, before, s.goneSize, len(s.gone), len(s.schemas), len(s.ids))
+	if s.size != before || s.goneSize > s.maxGone || len(s.space("").schemas) > 20 || len(s.space("").ids) != len(s.space("").schemas) || len(s.gone) != len(s.space("").schemas)-1 {
+		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms", s.size, before, s.goneSize, len(s.gone), len(s.space("").schemas), len(s.space("").ids))
 	}
 	// A schema that comes back has its old id, and counts again.
 	text := s.gone[0].Text
@@ -173,8 +173,8 @@ func TestModes(t *testing.T) {
 	check(modeReadOnlyOverride, false)
 	set("", "")
 	check(modeReadWrite, true)
-	do(t, s, []record{{[]byte(`{"keytype":"MODE","subject":"t-value","magic":0}`), []byte(`{"mode":"IMPORT"}`)}}, nil) // as copied from another registry
-	check("IMPORT", false)
+	do(t, s, []record{{[]byte(`{"keytype":"MODE","subject":"t-value","magic":0}`), []byte(`{"mode":"FORWARD"}`)}}, nil) // as copied from another registry
+	check("FORWARD", false)
 	set("t-value", modeReadWrite)
 	check(modeReadWrite, true)
 	set("t-value", "")

@@ -179,7 +179,7 @@ func (s *Store) readOn(ctx context.Context) error {
 	}
 	switch {
 	case topic != s.topic:
-		s.restart(topic, 0)
+		s.restart(topic, false)
 	case end < s.next:
 		if s.behind.IsZero() {
 			s.behind = time.Now()
@@ -188,10 +188,10 @@ func (s *Store) readOn(ctx context.Context) error {
 			return errBehind
 		}
 		s.logger.Error("records of the topic of schemas are lost; the schemas in them are gone", "offset", end, "nextOffset", s.next)
-		s.restart(topic, s.highestID()) // clients may have written records with the lost ids
+		s.restart(topic, true) // clients may have written records with the lost ids
 	case s.next > 0 && time.Since(s.fresh) > max(s.log.DeleteRetention()/2, minReread):
 		// No request has come for long. Compaction may have removed records that delete what the State has.
-		s.restart(topic, s.highestID())
+		s.restart(topic, false)
 	}
 	s.behind = time.Time{}
 	for s.next < end {
@@ -237,19 +237,17 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// restart lets the topic be read from its beginning. Requests see the old State until the end is reached.
-func (s *Store) restart(topic protocol.UUID, maxID int) {
-	s.loading = newState()
-	s.loading.maxID = maxID
-	s.topic, s.next, s.producer, s.fresh = topic, 0, protocol.Producer{}, time.Now()
-}
-
-// highestID returns the highest id that is known to have been assigned.
-func (s *Store) highestID() int {
-	if s.loading != nil {
-		return max(s.state.maxID, s.loading.maxID)
+// restart lets the topic be read from its beginning. Requests see the old State until the end is reached. For isLost see
+// State.inheritIDs.
+func (s *Store) restart(topic protocol.UUID, isLost bool) {
+	next := newState()
+	for _, earlier := range []*State{s.state, s.loading} {
+		if earlier != nil && topic == s.topic {
+			next.inheritIDs(earlier, isLost)
+		}
 	}
-	return s.state.maxID
+	s.loading = next
+	s.topic, s.next, s.producer, s.fresh = topic, 0, protocol.Producer{}, time.Now()
 }
 
 // applyAll applies the complete batches in b.

@@ -169,8 +169,8 @@ func TestBrokersNeverGiveOneIDTwice(t *testing.T) {
 				t.Errorf("seed %d: schema %d is %+v after a restart, not %d", seed, n, found, ids[0][n])
 			}
 		}
-		if s.maxID != schemas {
-			t.Errorf("seed %d: the highest id is %d", seed, s.maxID)
+		if s.space("").maxID != schemas {
+			t.Errorf("seed %d: the highest id is %d", seed, s.space("").maxID)
 		}
 	})
 }
@@ -477,11 +477,11 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 		if r[1] != "" {
 			value = []byte(r[1])
 		}
-		if err := s.apply([]byte(r[0]), value); err != nil && err != errContext {
+		if err := s.apply([]byte(r[0]), value); err != nil {
 			t.Errorf("%s: %v", r[0], err)
 		}
 	}
-	if names := s.Subjects(false); !slices.Equal(names, []string{"a-value", "b-value"}) {
+	if names := s.Subjects(false); !slices.Equal(names, []string{":.dev:c-value", "a-value", "b-value"}) {
 		t.Errorf("subjects: %v", names)
 	}
 	if id, _, _ := s.register("e-value", parsed(t, `{"type":"record","name":"R","fields":[]}`)); id != 7 {
@@ -490,8 +490,8 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 	if id, _, _ := s.register("e-value", parsed(t, `"int"`)); id != 10 {
 		t.Errorf("a schema without rules gets the id %d of one with rules", id)
 	}
-	if s.GlobalLevel() != Full {
-		t.Errorf("level %s", s.GlobalLevel())
+	if level, _ := s.Level(""); level != Full {
+		t.Errorf("level %s", level)
 	}
 	// A record that is replaced keeps the bytes of its key, and what this registry does not know.
 	_, records, err := s.deleteVersion("a-value", 1, false)

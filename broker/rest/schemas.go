@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -78,6 +79,8 @@ func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
 	ctx, id := s.c.Context(), choice.ID
 	kind, hasType := schemaTypes[choice.format]
 	switch {
+	case strings.HasPrefix(choice.Subject, ":."): // consumers would read its ids as those of the default context
+		return nil, errorf(codeUnprocessable, "A subject of this API cannot name a context")
 	case id != 0:
 	case choice.Text != "" && !hasType:
 		return nil, errorf(codeUnprocessable, "A schema needs the type AVRO, JSONSCHEMA or PROTOBUF")

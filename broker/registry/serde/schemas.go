@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -88,6 +89,16 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 	return k.codec, k.err
 }
 
+// InContextOf returns a ctx whose requests to a registry are for the context of a subject, such as .dev for :.dev:orders-value.
+// Each context has its own ids and subjects. The ids of one Schemas must all be of one context.
+func InContextOf(ctx context.Context, subject string) context.Context {
+	label := ""
+	if rest, ok := strings.CutPrefix(subject, ":."); ok {
+		label, _, _ = strings.Cut(rest, ":")
+	}
+	return sr.InContext(ctx, "."+label)
+}
+
 // loading collects the schemas that a schema refers to, directly or indirectly. Each import comes after its own
 // dependencies.
 type loading struct {
@@ -110,7 +121,7 @@ func (l *loading) add(ctx context.Context, references []sr.SchemaReference) erro
 		if l.size += len(found.Schema.Schema); l.size > document.MaxTextBytes || len(l.seen) > maxImports {
 			return errors.New("the schemas that it refers to are too many or too large")
 		}
-		if err := l.add(ctx, found.References); err != nil {
+		if err := l.add(InContextOf(ctx, found.Subject), found.References); err != nil {
 			return err
 		}
 		l.imports = append(l.imports, document.Import{Name: r.Name, Text: found.Schema.Schema})

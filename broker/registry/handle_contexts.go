@@ -1,0 +1,131 @@
+package registry
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+const (
+	maxSubjectNameBytes = 1000
+	maxContextBytes     = 255
+)
+
+// prefix is what /contexts/NAME before a path says. Clients have it in the address of the registry.
+type prefix struct {
+	context string // of subjects that name none
+	isGiven bool
+}
+
+type prefixKey struct{}
+
+// cutPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the last one
+// counts: a client may add one to an address that has one.
+func cutPrefix(path string) (p prefix, rest string, err error) {
+	for {
+		path = strings.TrimLeft(path, "/")
+		after, ok := strings.CutPrefix(path, "contexts/")
+		escaped, rest, _ := strings.Cut(after, "/")
+		if !ok || strings.Trim(rest, "/") == "" {
+			return p, "/" + path, nil
+		}
+		label, err := url.PathUnescape(escaped)
+		if err == nil {
+			p.context, err = parseContext(label)
+		}
+		if err != nil {
+			return p, "", invalidContext(escaped)
+		}
+		p.isGiven, path = true, rest
+	}
+}
+
+func parseContext(label string) (context string, err error) {
+	context, ok := contextNamed(label)
+	if !ok || !isPrintable(context, maxContextBytes) {
+		return "", invalidContext(label)
+	}
+	return context, nil
+}
+
+func invalidContext(label string) *Error {
+	return errorf(codeInvalidSubject, "The specified context %.300q is not a valid context", label)
+}
+
+// checkSubject returns an error unless a client in a context may name a subject so. Unless needsName is true, it may name a
+// whole context. A name must not look like a context itself: the subject would be another one when it is read again.
+func checkSubject(context, given string, needsName bool) error {
+	name := given
+	if strings.HasPrefix(given, contextMark) {
+		context, name = split(given)
+	}
+	switch {
+	case name == "" && needsName, name != "" && context == globalContext, name == highestID,
+		strings.HasPrefix(name, contextMark), strings.HasPrefix(name, anyContext),
+		!isPrintable(name, maxSubjectNameBytes), !isPrintable(context, maxContextBytes):
+		return errorf(codeInvalidSubject, "The specified subject %.1000q is not a valid subject", given)
+	}
+	return nil
+}
+
+func isPrintable(text string, maxBytes int) bool {
+	return len(text) <= maxBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+// selection returns which subjects the parameter subjectPrefix selects. otherwise stands for it if the request has neither
+// the parameter nor a context before its path.
+func (c *call) selection(otherwise string) func(subject string) bool {
+	given := c.query.Get("subjectPrefix")
+	if !c.query.Has("subjectPrefix") && !c.within.isGiven {
+		given = otherwise
+	}
+	context, beginning := split(qualify(c.within.context, given))
+	rest, inAll := strings.CutPrefix(given, anyContext)
+	if inAll {
+		beginning = rest
+	}
+	return func(subject string) bool {
+		own, name := split(subject)
+		return (inAll || own == context) && strings.HasPrefix(name, beginning)
+	}
+}
+
+// listContexts answers with the contexts in which the caller sees a subject, or with all if it may describe the cluster.
+func (c *call) listContexts() (any, error) {
+	shown, seesAll := map[string]bool{"": true}, c.who.Sees(acl.Describe, acl.Cluster())
+	err := c.view(func(s *State) error {
+		for context := range s.contexts {
+			shown[context] = shown[context] || seesAll && s.hasContext(context)
+		}
+		for subject := range s.subjects {
+			context := contextOf(subject)
+			shown[context] = shown[context] || sees(c.who, subject)
+		}
+		return nil
+	})
+	var labels []string
+	beginning := "." + strings.TrimPrefix(c.query.Get("contextPrefix"), ".")
+	for context, is := range shown {
+		if is && strings.HasPrefix(labelOf(context), beginning) {
+			labels = append(labels, labelOf(context))
+		}
+	}
+	slices.Sort(labels)
+	return page(c, labels), err
+}
+
+func (c *call) deleteContext() (_ any, err error) {
+	if err := checkCluster(c.who); err != nil {
+		return nil, err
+	}
+	if c.subject, err = parseContext(c.PathValue("context")); err != nil {
+		return nil, err
+	}
+	return noContent{}, c.who.Administer(c.resource(), "delete the context", func() error {
+		return c.h.store.change(c.Context(), func(s *State) ([]record, error) { return s.deleteContext(c.subject) })
+	})
+}

@@ -1,0 +1,199 @@
+package registry
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A context is a set of subjects with ids of its own. The subject orders-value of the context .dev is :.dev:orders-value,
+// in the topic and in responses. In this package a context is that prefix, :.dev:, and the default context is "". Levels
+// and modes of a whole context are stored under the prefix as if it were a subject.
+
+const (
+	contextMark = ":."  // begins a subject that names its context
+	anyContext  = ":*:" // begins a prefix of subjects in all contexts
+	// globalContext has no subjects. Its level and its mode apply to contexts that have none.
+	globalContext = ":.__GLOBAL:"
+)
+
+// split returns the context of a subject, and its name in the context. The name is "" for a context alone.
+func split(subject string) (context, name string) {
+	rest, ok := strings.CutPrefix(subject, contextMark)
+	if !ok {
+		return "", subject
+	}
+	label, name, closed := strings.Cut(rest, ":")
+	switch {
+	case label == "":
+		return "", name
+	case !closed:
+		return subject + ":", ""
+	}
+	return subject[:len(subject)-len(name)], name
+}
+
+func contextOf(subject string) string {
+	context, _ := split(subject)
+	return context
+}
+
+// isContext reports whether a subject stands for a whole context.
+func isContext(subject string) bool {
+	_, name := split(subject)
+	return name == ""
+}
+
+// qualify returns a subject as the State has it. The subject is in the given context unless it names its own.
+func qualify(context, subject string) string {
+	if strings.HasPrefix(subject, contextMark) {
+		context, subject = split(subject)
+	}
+	return context + subject
+}
+
+// labelOf returns the name of a context as clients write it: .dev, or a dot for the default one.
+func labelOf(context string) string { return cmp.Or(strings.Trim(context, ":"), ".") }
+
+// contextNamed is the reverse of labelOf. The dot may be left out, and colons may be around the name.
+func contextNamed(label string) (context string, ok bool) {
+	label = strings.TrimPrefix(strings.TrimSuffix(strings.TrimPrefix(label, ":"), ":"), ".")
+	return contextOf(contextMark + label + ":"), !strings.Contains(label, ":")
+}
+
+// idSpace has the ids of one context. It stays when the context is deleted, so that no id is assigned again.
+//
+// Invariant: every id that was ever assigned is in schemas, or is at most maxRetired. maxRetired <= maxID.
+type idSpace struct {
+	schemas    map[int]*Schema
+	ids        map[string][]int // by Schema.form, in order; several if equal schemas were imported with different ids
+	maxID      int              // the highest id that was ever assigned
+	maxRetired int              // the highest id whose last version was deleted permanently; see highestID
+	versions   int              // in the subjects of the context, including deleted ones
+	key        []byte           // of the record that creates the context; nil if there is none
+}
+
+// retire notes that ids up to one may have had schemas that the State does not know.
+func (sp *idSpace) retire(id int) {
+	sp.maxRetired, sp.maxID = max(sp.maxRetired, id), max(sp.maxID, id)
+}
+
+// space returns the ids of a context for reading. It does not change the State.
+func (s *State) space(context string) *idSpace {
+	if sp := s.contexts[context]; sp != nil {
+		return sp
+	}
+	return new(idSpace)
+}
+
+// ownSpace returns the ids of a context for a change.
+func (s *State) ownSpace(context string) *idSpace {
+	if s.contexts[context] == nil {
+		s.contexts[context] = &idSpace{schemas: map[int]*Schema{}, ids: map[string][]int{}}
+	}
+	return s.contexts[context]
+}
+
+// inheritIDs keeps a new State from assigning the ids of an earlier one of the same topic. isLost reports that the topic
+// has lost records, so that any schema of the earlier State may be missing.
+func (s *State) inheritIDs(earlier *State, isLost bool) {
+	for context, old := range earlier.contexts {
+		sp := s.ownSpace(context)
+		sp.maxID = max(sp.maxID, old.maxID)
+		if sp.retire(old.maxRetired); isLost {
+			sp.retire(old.maxID)
+		}
+	}
+}
+
+// hasContext reports whether a context exists.
+func (s *State) hasContext(context string) bool {
+	sp := s.space(context)
+	return context == "" || sp.key != nil || sp.versions > 0
+}
+
+// Records of a context, with their fields in Confluent's order.
+type (
+	contextKey struct {
+		KeyType string `json:"keytype"`
+		contextValue
+		Magic int `json:"magic"`
+	}
+	contextValue struct {
+		Tenant  string `json:"tenant"`
+		Context string `json:"context"`
+	}
+)
+
+// creation returns the record that creates the context of a subject, if the topic lacks it.
+func (s *State) creation(subject string) []record {
+	context := contextOf(subject)
+	if context == "" || context == globalContext || s.space(context).key != nil {
+		return nil
+	}
+	value := contextValue{"default", labelOf(context)}
+	return []record{{mustEncode(contextKey{"CONTEXT", value, 0}), mustEncode(value)}}
+}
+
+func (s *State) applyContext(label string, key, value []byte) error {
+	context, ok := contextNamed(label)
+	if !ok {
+		return fmt.Errorf("%.100q is not the name of a context", label)
+	}
+	if value == nil {
+		key = nil
+	}
+	s.ownSpace(context).key = key
+	return nil
+}
+
+// deleteContext returns the record that deletes a context without subjects.
+func (s *State) deleteContext(context string) ([]record, error) {
+	switch sp := s.space(context); {
+	case context == "":
+		return nil, errorf(codeNotPermitted, "The default context cannot be deleted")
+	case sp.versions > 0:
+		return nil, errorf(codeContextNotEmpty, "The context '%s' is not empty: its subjects must be deleted permanently", labelOf(context))
+	case sp.key == nil:
+		return nil, nil
+	default:
+		return []record{{key: sp.key}}, nil
+	}
+}
+
+// readable returns the different schemas that an id can stand for, of those that a caller may read. It may read an id if
+// it sees a subject that has the id, or had it.
+//
+// The id is one of the subject's context. A consumer may not know the context of its records, so if searches is true and
+// the subject has never had the id, subjects of the same name in other contexts count too.
+func (s *State) readable(id int, subject string, searches bool, sees func(subject string) bool) (found []*Schema) {
+	own := s.space(contextOf(subject)).schemas[id]
+	if own != nil && own.isSeen(subject, sees) {
+		found = append(found, own)
+	}
+	if !searches || own != nil && own.subjects[subject] {
+		return found
+	}
+	for context, sp := range s.contexts {
+		if other := sp.schemas[id]; other != nil && other.subjects[context+subject] && sees(context+subject) {
+			found = append(found, other)
+		}
+	}
+	slices.SortFunc(found, func(a, b *Schema) int { return strings.Compare(a.Context, b.Context) })
+	return slices.CompactFunc(found, func(a, b *Schema) bool { return a.form != "" && a.form == b.form })
+}
+
+// isSeen reports whether a caller sees a subject that has the schema, or had it. It tries a likely one first, because
+// thousands of subjects can share a schema.
+func (s *Schema) isSeen(likely string, sees func(subject string) bool) bool {
+	if s.subjects[likely] && sees(likely) {
+		return true
+	}
+	for subject := range s.subjects {
+		if sees(subject) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,92 @@
+package registry
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+func TestContextsHaveConfluentsRecords(t *testing.T) {
+	_, records, err := newState().register(":.dev:t-value", parsed(t, `"int"`))
+	want := `[{{"keytype":"CONTEXT","tenant":"default","context":".dev","magic":0} {"tenant":"default","context":".dev"}} ` +
+		`{{"keytype":"SCHEMA","subject":":.dev:t-value","version":1,"magic":1} {"subject":":.dev:t-value","version":1,"id":1,"schema":"\"int\"","deleted":false}}]`
+	if got := fmt.Sprintf("%s", records); got != want || err != nil {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
+// Schemas are registered, imported and deleted at random, while the topic is compacted and read again.
+func TestIDNeverMeansTwoSchemas(t *testing.T) {
+	seed := rand.Uint64()
+	random := rand.New(rand.NewPCG(seed, 0))
+	imported := 0
+	for range 100 {
+		s, meant := newState(), map[string]string{}
+		var topic []record // compacted
+		write := func(records []record, err error) bool {
+			do(t, s, records, nil)
+			for _, r := range records {
+				if topic = slices.DeleteFunc(topic, func(old record) bool { return string(old.key) == string(r.key) }); r.value != nil {
+					topic = append(topic, r)
+				}
+			}
+			return err == nil
+		}
+		for range 60 {
+			context := []string{"", ":.dev:"}[random.IntN(2)]
+			subject := fmt.Sprint(context, "t", random.IntN(2))
+			given := parsed(t, fmt.Sprintf(`{"type":"fixed","name":"F","size":%d}`, random.IntN(6)))
+			id := 0
+			switch random.IntN(5) {
+			case 0:
+				n, records, err := s.register(subject, given)
+				write(records, err)
+				id = n
+			case 1, 2:
+				given.id, given.number = 1+random.IntN(12), random.IntN(4)
+				if write(s.setMode(subject, modeImport, true)); write(s.importVersion(subject, given)) {
+					id = given.id
+					imported++
+				}
+			case 3:
+				number := 1 + random.IntN(3)
+				for _, forGood := range []bool{false, true} {
+					_, records, err := s.deleteVersion(subject, number, forGood)
+					write(records, err)
+				}
+				write(s.deleteContext(context))
+			case 4:
+				s = newState()
+				do(t, s, topic, nil)
+			}
+			if id == 0 {
+				continue
+			}
+			name := fmt.Sprint(context, id)
+			if before, ok := meant[name]; ok && before != given.text || s.space(context).schemas[id].Text != given.text {
+				t.Fatalf("seed %d: the id %s was %s, and is given to %s", seed, name, before, given.text)
+			}
+			meant[name] = given.text
+		}
+	}
+	if imported < 100 {
+		t.Errorf("seed %d: only %d imports", seed, imported)
+	}
+}
+
+func TestLostIDsAreNotImported(t *testing.T) {
+	earlier, s := newState(), newState()
+	registerIn(t, earlier, ":.dev:t-value", `"int"`)
+	s.inheritIDs(earlier, true)
+	records, err := s.setMode(":.dev:", modeImport, true)
+	do(t, s, records, err)
+	given := parsed(t, `"long"`)
+	given.id = 1
+	if _, err := s.importVersion(":.dev:t-value", given); err == nil {
+		t.Error("the id of a lost schema is imported with another one")
+	}
+	if id := registerIn(t, s, ":.dev:t-value", `"long"`); id != 2 {
+		t.Errorf("the next id is %d", id)
+	}
+}
