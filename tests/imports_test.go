@@ -49,7 +49,7 @@ var allowed = map[string][]string{
 	"broker/interbroker":         {"broker/audit", "broker/config", "auth", "protocol"},
 	"broker/loggers":             {},
 	"broker/pattern":             {},
-	"broker/registry":            {"broker/registry/avro", "broker/registry/document", "broker/registry/jsonschema", "broker/registry/protobuf", "broker/httpapi", "broker/internaltopic", "broker/peers", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
+	"broker/registry":            {"broker/registry/avro", "broker/registry/document", "broker/registry/jsonschema", "broker/registry/protobuf", "broker/httpapi", "broker/internaltopic", "broker/peers", "broker/quota", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
 	"broker/rest":                {"broker/httpapi", "broker/pattern", "broker/places", "broker/registry/serde", "broker/request", "auth", "acl", "protocol/compress"},
 	"broker/registry/avro":       {"broker/registry/document"},
 	"broker/registry/document":   {},

@@ -126,6 +126,6 @@ func (c *call) deleteContext() (_ any, err error) {
 		return nil, err
 	}
 	return noContent{}, c.who.Administer(c.resource(), "delete the context", func() error {
-		return c.h.store.change(c.Context(), func(s *State) ([]record, error) { return s.deleteContext(c.subject) })
+		return c.change(func(s *State) ([]record, error) { return s.deleteContext(c.subject) })
 	})
 }

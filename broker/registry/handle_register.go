@@ -182,6 +182,7 @@ func (c *call) register() (any, error) {
 	}
 	var id int
 	err = c.who.Administer(c.resource(), "register a schema", func() (err error) {
+		defer c.meter.set(c.meter.set(false)) // the comparisons count; see work.do
 		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
 		return err
 	})
@@ -201,7 +202,7 @@ func (c *call) importVersion(given candidate) error {
 		return err
 	}
 	return c.who.Administer(c.resource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
-		return c.h.store.change(c.Context(), func(s *State) ([]record, error) { return s.importVersion(c.subject, given) })
+		return c.change(func(s *State) ([]record, error) { return s.importVersion(c.subject, given) })
 	})
 }
 

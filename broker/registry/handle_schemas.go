@@ -342,7 +342,7 @@ func (c *call) deleteSubject() (any, error) {
 	var numbers []int
 	forGood := c.flag("permanent")
 	err := c.who.Administer(c.resource(), deletion(forGood), func() error {
-		return c.h.store.change(c.Context(), func(s *State) (records []record, err error) {
+		return c.change(func(s *State) (records []record, err error) {
 			numbers, records, err = s.deleteSubject(c.subject, forGood)
 			return records, err
 		})
@@ -368,7 +368,7 @@ func (c *call) deleteVersion() (any, error) {
 	forGood := c.flag("permanent")
 	deleted := 0
 	err = c.who.Administer(c.resource(), deletion(forGood)+" version "+c.PathValue("version"), func() error {
-		return c.h.store.change(c.Context(), func(s *State) (records []record, err error) {
+		return c.change(func(s *State) (records []record, err error) {
 			deleted, records, err = s.deleteVersion(c.subject, number, forGood)
 			return records, err
 		})

@@ -60,7 +60,7 @@ func (c *call) putLevel() (any, error) {
 			return nil, err
 		}
 		err = c.who.Administer(c.resource(), "compatibility="+string(level), func() error {
-			return c.h.store.change(c.Context(), func(s *State) ([]record, error) {
+			return c.change(func(s *State) ([]record, error) {
 				if now, _ := s.Level(c.subject); now != level && !mayAlter {
 					return nil, errMoved
 				}
@@ -108,7 +108,7 @@ func (c *call) deleteLevel() (any, error) {
 	}
 	var before Level
 	err := c.who.Administer(c.resource(), "compatibility=", func() error {
-		return c.h.store.change(c.Context(), func(s *State) (records []record, err error) {
+		return c.change(func(s *State) (records []record, err error) {
 			before, records, err = s.removeLevel(c.subject)
 			return records, err
 		})
@@ -175,7 +175,7 @@ func (c *call) deleteMode() (any, error) {
 
 func (c *call) changeMode(name string) error {
 	return c.who.Administer(c.resource(), "mode="+name, func() error {
-		return c.h.store.change(c.Context(), func(s *State) ([]record, error) {
+		return c.change(func(s *State) ([]record, error) {
 			if name == modeImport && !c.flag("force") {
 				if err := s.checkImportable(c.subject); err != nil {
 					return nil, err

@@ -46,6 +46,7 @@ type call struct {
 	h       *Handler
 	who     *request.Caller
 	query   url.Values
+	meter   *meter // nil if no client has a quota on time
 	within  prefix
 	subject string // of the path, as the State has it; the context alone if the path names none
 }
@@ -136,6 +137,8 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*cal
 	c.subject = qualify(c.within.context, r.PathValue("subject"))
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "SchemaRegistry " + r.Method + " " + pattern
+	c.throttle()
+	defer c.charge()
 	var body any
 	var err error
 	if given := r.PathValue("subject"); given != "" {
@@ -209,7 +212,7 @@ func (l versionList) writeTo(w io.Writer) {
 }
 
 func (c *call) work() work {
-	return work{c.h.turns, auth.Origin{Listener: c.who.Listener, Address: c.who.Host}}
+	return work{c.h.turns, auth.Origin{Listener: c.who.Listener, Address: c.who.Host}, c.meter}
 }
 
 // resource names the subject of a change for the audit log.
@@ -225,6 +228,7 @@ func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(nam
 
 // refresh brings the State up to date. To read a large topic for the first time may take longer than a change of leaders.
 func (c *call) refresh() error {
+	defer c.meter.set(c.meter.set(false))
 	ctx := c.Context()
 	if c.h.store.IsLoaded() {
 		var cancel context.CancelFunc
@@ -290,7 +294,9 @@ func (c *call) body() (map[string]json.RawMessage, error) {
 			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s", t)
 		}
 	}
+	c.meter.set(false)
 	data, err := io.ReadAll(http.MaxBytesReader(nil, c.Body, maxBodyBytes))
+	c.meter.set(true)
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):

@@ -17,15 +17,18 @@ const (
 type work struct {
 	turns *auth.Turns
 	from  auth.Origin
+	meter *meter
 }
 
 func (w work) do(fn func()) error {
+	defer w.meter.set(w.meter.set(false))
 	if w.turns != nil {
 		if !w.turns.Take(w.from) {
 			return errorf(http.StatusServiceUnavailable, "Too many requests of this address wait for schemas to be compared")
 		}
 		defer w.turns.Give()
 	}
+	w.meter.set(true)
 	fn()
 	return nil
 }
