@@ -32,17 +32,43 @@ type guesses struct {
 func (g *guesses) begin(network netip.Addr, user string, now time.Time) (wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	one, all := guess{network, user}, guess{network: network}
-	wait = max(g.debt(one, now)-(guessBurst-1)*guessInterval, g.debt(all, now)-(guessBurst*networkFactor-1)*guessInterval/networkFactor)
-	if wait > 0 {
-		return wait
+	if wait = g.wait(network, user, now); wait <= 0 {
+		g.count(network, user, now)
 	}
+	return wait
+}
+
+// beginOnce is begin for programs, which send the same credentials on many connections and after each refusal. The same
+// credentials count once in a guessInterval, so that neither a burst of logins nor one program with an old password locks
+// the user out. If the login is right, the caller calls succeeded. credentials differs from every user.
+func (g *guesses) beginOnce(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	same := guess{network, credentials}
+	if wait = g.wait(network, user, now); wait > 0 || g.debt(same, now) > 0 {
+		return wait, func(time.Time) {}
+	}
+	g.count(network, user, now)
+	g.add(same, guessInterval, now)
+	return 0, func(now time.Time) {
+		g.succeeded(network, user, now)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.until, same)
+	}
+}
+
+func (g *guesses) wait(network netip.Addr, user string, now time.Time) time.Duration {
+	one, all := g.debt(guess{network, user}, now), g.debt(guess{network: network}, now)
+	return max(0, one-(guessBurst-1)*guessInterval, all-(guessBurst*networkFactor-1)*guessInterval/networkFactor)
+}
+
+func (g *guesses) count(network netip.Addr, user string, now time.Time) {
 	if len(g.until) >= maxGuesses {
 		g.prune(now)
 	}
-	g.add(one, guessInterval, now)
-	g.add(all, guessInterval/networkFactor, now)
-	return 0
+	g.add(guess{network, user}, guessInterval, now)
+	g.add(guess{network: network}, guessInterval/networkFactor, now)
 }
 
 // succeeded takes back what begin has counted.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -127,7 +128,15 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	var failure *refusal
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
-		next.principal, failure = s.checkPassword(r, c, "Basic", user, password)
+		name := s.digest("user " + user) // a name can be empty, or as long as a header
+		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
+		if wait > 0 {
+			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
+			return auth.Principal{}, false
+		}
+		if next.principal, failure = s.checkPassword(r, c, "Basic", user, password); failure == nil {
+			succeeded(time.Now())
+		}
 	} else if strings.EqualFold(scheme, "Bearer") && s.opts.Tokens != nil {
 		var who *auth.Identity
 		if who, failure = s.checkToken(r, c, "Bearer", token); failure == nil {
@@ -150,6 +159,13 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 		failure.write(w)
 	}
 	return auth.Principal{}, false
+}
+
+// tooManyGuesses sets the header that tells a client how long to wait, and returns the same as a sentence.
+func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
+	seconds := int(wait/time.Second) + 1
+	w.Header().Set("Retry-After", fmt.Sprint(seconds))
+	return fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds)
 }
 
 // checkPassword checks a name and a password, and records the login.

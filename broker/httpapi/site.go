@@ -258,9 +258,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.Addr, user string) bool {
 	wait := s.guesses.begin(network, user, time.Now())
 	if wait > 0 {
-		seconds := int(wait/time.Second) + 1
-		w.Header().Set("Retry-After", fmt.Sprint(seconds))
-		s.opts.Site.Public(w, r, http.StatusTooManyRequests, fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds))
+		s.opts.Site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 	}
 	return wait <= 0
 }
