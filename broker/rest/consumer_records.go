@@ -78,10 +78,16 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	fetches := i.client.PollRecords(ctx, 10_000)
-	i.pending = fetches.Records()
+	if i.pending = fetches.Records(); len(i.pending) > 0 {
+		i.account.hold()
+	} else {
+		i.account.release()
+	}
 	for _, f := range fetches.Errors() {
 		switch {
 		case len(i.pending) > 0, errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
+		case errors.Is(f.Err, errNoMemory):
+			return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the others, or delete them", f.Topic, f.Partition, errNoMemory)
 		case errors.Is(f.Err, errLargeBatch):
 			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or go on behind them", f.Topic, f.Partition, errLargeBatch)
 		default:
@@ -127,7 +133,10 @@ func (i *instance) answer(c *call, most int) (any, error) {
 		return answered, nil // the client is gone; the records stay
 	}
 	sent := i.pending[:len(out)]
-	i.pending = i.pending[len(out):]
+	if i.pending = i.pending[len(out):]; len(i.pending) == 0 {
+		i.pending = nil
+		i.account.release()
+	}
 	for _, r := range sent {
 		i.consumed.AddOffset(r.Topic, r.Partition, r.Offset+1, r.LeaderEpoch)
 	}

@@ -24,7 +24,7 @@ const (
 	idleInstance = 5 * time.Minute
 	// Callers of one network may have so many instances at a time; see package places.
 	maxInstances = 64
-	// Each instance holds at most so many bytes that nobody has asked for yet, or one larger batch.
+	// An instance fetches so many bytes at a time, or one larger batch.
 	fetchBytes = 1 << 20
 	// An instance needs no right, so what it keeps of requests is bounded.
 	maxNameBytes  = 1000
@@ -41,6 +41,8 @@ type consumers struct {
 	of     map[instanceKey]*instance
 	places places.Places[netip.Addr] // by auth.NetworkOf
 	closed bool
+
+	memory memory
 }
 
 // instanceKey has the principal, so that a user can neither take nor find the names of another one.
@@ -61,6 +63,7 @@ type instance struct {
 
 	mu       sync.Mutex  // held during a request
 	client   *kgo.Client // nil without a subscription or an assignment
+	account  *account    // of client
 	host     netip.Addr  // whose rights client has
 	topics   []string    // subscribed
 	pattern  string      // likewise
@@ -72,6 +75,7 @@ type instance struct {
 
 func (c *consumers) init() {
 	c.of, c.places.Most = map[instanceKey]*instance{}, maxInstances
+	c.memory.shared.Most = sharedMemory
 }
 
 // loose is a setting that clients write as a string, a number or a truth value.
@@ -209,6 +213,7 @@ func (i *instance) stop() {
 		cancel()
 	}
 	i.client.Close()
+	i.account.close()
 	i.client, i.topics, i.pattern, i.assigned, i.pending, i.consumed = nil, nil, "", nil, nil, nil
 }
 
@@ -254,13 +259,17 @@ func (c *call) deleteConsumer() (any, error) {
 // start gives the instance a new client. The caller holds i.mu.
 func (i *instance) start(c *call, opts ...kgo.Opt) error {
 	i.stop()
-	bounded := new(decompressor)
-	opts = append(opts, kgo.WithDecompressor(bounded), kgo.WithHooks(bounded))
+	h := c.h
+	a := &account{all: &h.consumers.memory, network: auth.NetworkOf(i.owner.host), end: func() {
+		h.opts.Logger.Warn("a REST consumer is ended, because those of its network hold too many records", "principal", i.principal.String(), "host", acl.HostText(i.owner.host), "group", i.group)
+		h.consumers.remove(i)
+	}}
+	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a))
 	client, err := kgo.NewClient(c.h.options(c.who, append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.ConsumeResetOffset(i.reset),
 		kgo.FetchMaxWait(500*time.Millisecond))...)...)
 	if err != nil {
 		return err
 	}
-	i.client, i.host, i.consumed = client, c.who.Host, kadm.Offsets{}
+	i.client, i.account, i.host, i.consumed = client, a, c.who.Host, kadm.Offsets{}
 	return nil
 }

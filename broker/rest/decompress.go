@@ -3,12 +3,9 @@ package rest
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
@@ -24,31 +21,36 @@ const (
 
 var (
 	errLargeBatch = fmt.Errorf("a batch takes more than %d MiB when it is decompressed", batchMemory>>20)
+	errNoMemory   = errors.New("the consumers of this network hold too many records")
 	errNextFetch  = errors.New("the batch is left for a later fetch")
 )
 
-// decompressor bounds the memory that the records of one fetch take: a few kilobytes of a batch can become 100 MiB. It is for
-// one client that has one fetch at a time. After an error the client fetches the batch again.
-type decompressor struct{ taken atomic.Int64 }
-
-// OnBrokerRead implements [kgo.HookBrokerRead]. It begins the count of a fetch.
-func (d *decompressor) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	if key == kmsg.Fetch.Int16() {
-		d.taken.Store(0)
-	}
-}
-
-// Decompress implements [kgo.Decompressor].
-func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if d.taken.Load() >= fetchMemory {
+// Decompress implements [kgo.Decompressor]. It bounds the memory that the records of one fetch take: a few kilobytes of a batch can
+// become 100 MiB. After an error the client fetches the batch again.
+func (a *account) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if a.decompressed.Load() >= fetchMemory {
 		return nil, errNextFetch
 	}
-	records, err := compress.AppendDecompress(nil, int8(codec), src, batchMemory)
-	memory := memoryOf(records)
-	if d.taken.Add(memory); memory > batchMemory || errors.Is(err, compress.ErrTooLarge) {
-		return nil, errLargeBatch
+	most := batchMemory
+	for !a.take(most) {
+		if most /= 2; most <= len(src) {
+			return nil, errNoMemory
+		}
 	}
-	return records, err
+	records, err := compress.AppendDecompress(nil, int8(codec), src, most)
+	a.take(-most)
+	memory, isCut := memoryOf(records), errors.Is(err, compress.ErrTooLarge)
+	switch a.decompressed.Add(memory); {
+	case memory > batchMemory || isCut && most == batchMemory:
+		return nil, errLargeBatch
+	case err != nil && !isCut:
+		return nil, err
+	case isCut || !a.take(int(memory)):
+		return nil, errNoMemory
+	}
+	a.keep(0) // for the peak
+	a.isPaid = true
+	return records, nil
 }
 
 // memoryOf returns how many bytes the decompressed records of a batch take in the Kafka client.

@@ -118,13 +118,19 @@ func (c *call) produce() (any, error) {
 const newTopicWait = 500 * time.Millisecond
 
 // awaitTopic reports whether the caller may describe the topic of the path, and this broker knows it within newTopicWait.
+// It reports false at once when the client has left.
 func (c *call) awaitTopic() bool {
 	name := c.PathValue("topic")
 	if !c.who.Sees(acl.Describe, acl.Topic(name)) {
 		return false
 	}
-	for began := time.Now(); c.who.Context.Image().Topic(name) == nil; time.Sleep(newTopicWait / 20) {
+	for began := time.Now(); c.who.Context.Image().Topic(name) == nil; {
 		if time.Since(began) > newTopicWait {
+			return false
+		}
+		select {
+		case <-time.After(newTopicWait / 20):
+		case <-c.Context().Done():
 			return false
 		}
 	}
