@@ -241,7 +241,7 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
 	go run ./tests/kubernetes $(KUBERNETES_FLAGS)
 
-.PHONY: schemas schemas-karapace schemas-bench schemas-cost
+.PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
 
 SCHEMAS := go test -count=1 -v -timeout 30m
 # A Python that can import Karapace; tests/schemas/install-karapace.sh makes one.
@@ -256,6 +256,9 @@ schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs
 
 schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
 	$(SCHEMAS) ./tests/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
+
+schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
+	$(SCHEMAS) ./tests/schemas -run TestSpeedOfLookUps -measure 1s
 
 schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
 	$(SCHEMAS) ./broker/registry -run TestCostOfHostileSchemas -timed

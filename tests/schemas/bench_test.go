@@ -1,12 +1,14 @@
 package schemas
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -147,18 +149,45 @@ func TestSpeedOfLookUps(t *testing.T) {
 		_, err := c.RegisterSchema(t.Context(), fmt.Sprint("t", i, "-value"), schema, -1, -1)
 		check(t, err)
 	}
-	var times []time.Duration
-	before := processorTime(t, b.Pid)
-	for _, i := range rand.Perm(subjects) {
-		began := time.Now()
-		_, err := c.SchemaByID(t.Context(), i+1)
-		times = append(times, time.Since(began))
-		check(t, err)
+	plain := plainClient(t, b.port)
+	median := func(what string, ask func(id int)) time.Duration {
+		times, before := make([]time.Duration, 0, subjects), processorTime(t, b.Pid)
+		for _, i := range rand.Perm(subjects) {
+			began := time.Now()
+			ask(i + 1)
+			times = append(times, time.Since(began))
+		}
+		each := (processorTime(t, b.Pid) - before) / subjects
+		slices.Sort(times)
+		t.Logf("%-42s median %v, 99%% %v; %v of the broker's processor time", what, times[subjects/2], times[subjects*99/100], each)
+		return times[subjects/2]
 	}
-	each := (processorTime(t, b.Pid) - before) / subjects
-	slices.Sort(times)
-	t.Logf("%d subjects; a look-up by id over HTTP: median %v, 99%% %v; %v of the broker's processor time", subjects, times[subjects/2], times[subjects*99/100], each)
-	if times[subjects/2] > 200*time.Microsecond {
+	median("a request that looks nothing up:", func(int) { plain("/") })
+	lookUp := median("a look-up by id:", func(id int) { plain(fmt.Sprintf("/schemas/ids/%d?subject=t%d-value", id, id-1)) })
+	median("a look-up by id with the client of franz-go:", func(id int) {
+		_, err := c.SchemaByID(t.Context(), id)
+		check(t, err)
+	})
+	if lookUp > 200*time.Microsecond {
 		t.Error("the aim is 0.2 ms")
+	}
+}
+
+// plainClient returns a function that sends a GET request and reads the answer, on one connection and in the calling
+// goroutine. Go's HTTP client hands each request to one goroutine and gets the answer from another, and their wake-ups would
+// count as time of the broker.
+func plainClient(t *testing.T, port int) func(path string) {
+	conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
+	check(t, err)
+	t.Cleanup(func() { conn.Close() })
+	answers := bufio.NewReader(conn)
+	return func(path string) {
+		_, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+		check(t, err)
+		answer, err := http.ReadResponse(answers, nil)
+		check(t, err)
+		if body, err := io.ReadAll(answer.Body); err != nil || answer.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s, %v", path, body, err)
+		}
 	}
 }
