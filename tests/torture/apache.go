@@ -65,6 +65,7 @@ var verdicts = []string{"as Apache", "more", "less", "no start", "other"}
 func apacheConfig(dir string) map[string]string {
 	c := brokerConfig(dir)
 	delete(c, "barnabas.admin.listener")
+	delete(c, "barnabas.durable")
 	return c
 }
 

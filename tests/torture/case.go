@@ -33,7 +33,7 @@ func (r *runner) runCase(i int) {
 	p := r.pairs[i%len(r.pairs)]
 	random := rand.New(rand.NewSource(r.seed*1_000_003 + int64(i)))
 	dir := filepath.Join(r.dir, fmt.Sprintf("case-%d", i))
-	if slices.Contains([]string{"system", "killed during", "failed during"}, p.file) {
+	if slices.Contains([]string{"system", "killed during", "failed during", powerCut}, p.file) {
 		r.runSystemCase(i, p, dir, random)
 		return
 	}

@@ -62,6 +62,10 @@ func damagesOf() map[string][]string {
 		"raft-wal segment":    all, "raft-wal meta": all, "raft snapshot": all, "scram-salts": all, "metadata store": {"missing", "no directory", "foreign files"},
 		"system":        {"little room", "no room", "no descriptors", "failed syncs", "failed writes"},
 		"killed during": slices.Collect(maps.Keys(operations)), "failed during": slices.Collect(maps.Keys(operations)),
+		powerCut: slices.Collect(maps.Keys(operations)),
+	}
+	if *durable {
+		of[".barnabas-journal-0"] = all
 	}
 	return of
 }

@@ -22,11 +22,16 @@
 // /readyz is degraded exactly while records are refused. These cases need strace, and root for a
 // file system of their own; without, they are left out.
 //
+// In further cases a broker with barnabas.durable loses power during these operations: its ext4
+// file system drops what was not synced. Again no acknowledged record may be missing. With -durable
+// all brokers have that setting, and the files of their journal are damaged too.
+//
 // It prints a table of kinds of files and damages and how the cases ended, and the cases
 // that failed, which -case repeats alone.
 //
 //	go run ./tests/torture                1,000 cases
 //	go run ./tests/torture -n 150         fewer
+//	go run ./tests/torture -durable       with barnabas.durable=on
 //	go run ./tests/torture -case 17 -keep one, and its directory
 //	go run ./tests/torture -apache 60     compared with what Apache Kafka 3.9.2 makes of them
 package main
@@ -42,6 +47,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/tests/peers"
 )
+
+var durable = flag.Bool("durable", false, "all brokers have barnabas.durable=on")
 
 func main() {
 	count := flag.Int("n", 1000, "number of cases")

@@ -62,6 +62,7 @@ func brokerConfig(dir string) map[string]string {
 		"transaction.state.log.num.partitions":    "2",
 		"barnabas.admin.listener":                 "127.0.0.1:0",
 		"auto.create.topics.enable":               "false",
+		"barnabas.durable":                        map[bool]string{false: "off", true: "on"}[*durable],
 	}
 }
 

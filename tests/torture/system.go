@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/faults/cluster"
 	"github.com/barnabas-broker/barnabas/tests/peers"
 	"github.com/barnabas-broker/barnabas/tests/tools"
 )
@@ -24,6 +25,7 @@ type systemCase struct {
 	note     string
 	scene    *scene
 	dir      string
+	disk     *cluster.Disk // of a case with a power cut
 	broker   *peers.Broker
 	client   client
 	padding  string                              // of appended records
@@ -42,7 +44,7 @@ func (r *runner) runSystemCase(i int, p pair, dir string, random *rand.Rand) {
 		return
 	}
 	if err == nil {
-		err = copyTree(c.scene.dir, dir)
+		err = copyTree(c.scene.dir, c.dir)
 	}
 	outcome := outIdentical
 	if err == nil {
@@ -50,7 +52,7 @@ func (r *runner) runSystemCase(i int, p pair, dir string, random *rand.Rand) {
 	}
 	if err != nil {
 		outcome = outFailed
-		if log, readErr := os.ReadFile(filepath.Join(dir, "broker.log")); readErr == nil {
+		if log, readErr := os.ReadFile(filepath.Join(c.dir, "broker.log")); readErr == nil {
 			os.WriteFile(dir+".log", log, 0o644) // the directory may be unmounted
 		}
 	}
@@ -65,8 +67,11 @@ func (r *runner) runSystemCase(i int, p pair, dir string, random *rand.Rand) {
 	}
 }
 
-// mount gives the case a small file system of its own if it is to be filled. Only root can.
+// mount gives the case a small file system of its own if it is to be filled or to lose power. Only root can.
 func (c *systemCase) mount() (unmount func(), err error) {
+	if c.file == powerCut {
+		return c.mountDisk()
+	}
 	if !tools.Have("strace") && (strings.HasPrefix(c.damage, "failed ") || c.file != "system") {
 		return nil, errNotHere
 	}
@@ -94,6 +99,10 @@ func (c *systemCase) run(random *rand.Rand) (outcome string, err error) {
 	if c.file != "system" {
 		maps.Copy(config, operationConfig)
 		attempt = c.runOperation
+	}
+	if c.file == powerCut {
+		config["barnabas.durable"] = pick(random, []string{"on", "auto"})
+		attempt = c.cutPower
 	}
 	switch c.damage {
 	case "no descriptors":

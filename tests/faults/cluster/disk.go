@@ -20,15 +20,19 @@ type Disk struct {
 const imageSize = 8 << 30 // sparse
 
 func newDisk(nodeDir string, number int, fileSystem bool) (*Disk, error) {
-	d := &Disk{Dir: filepath.Join(nodeDir, "data")} // where package peers looks whether a directory of Apache Kafka is formatted
+	dir := filepath.Join(nodeDir, "data") // where package peers looks whether a directory of Apache Kafka is formatted
 	if number > 0 {
-		d.Dir += fmt.Sprint("-", number+1)
+		dir += fmt.Sprint("-", number+1)
 	}
 	if !fileSystem {
-		return d, os.MkdirAll(d.Dir, 0o755)
+		return &Disk{Dir: dir}, os.MkdirAll(dir, 0o755)
 	}
-	d.mount, d.image = d.Dir, d.Dir+".ext4"
-	d.Dir = filepath.Join(d.mount, "data")
+	return MountDisk(dir)
+}
+
+// MountDisk mounts a new ext4 file system at a directory, from an image beside it. Only root can.
+func MountDisk(at string) (*Disk, error) {
+	d := &Disk{Dir: filepath.Join(at, "data"), mount: at, image: at + ".ext4"}
 	image, err := os.Create(d.image)
 	if err != nil {
 		return nil, err
@@ -39,7 +43,8 @@ func newDisk(nodeDir string, number int, fileSystem bool) (*Disk, error) {
 
 func (d *Disk) attach() error { return run("mount", "-o", "loop", d.image, d.mount) }
 
-func (d *Disk) close() {
+// Unmount unmounts the file system, if the disk has one. Its image stays.
+func (d *Disk) Unmount() {
 	if d.mount != "" {
 		run("umount", d.mount) // else it ends with the namespace
 	}
@@ -48,6 +53,9 @@ func (d *Disk) close() {
 func (d *Disk) empty() error {
 	return errors.Join(os.RemoveAll(d.Dir), os.MkdirAll(d.Dir, 0o755))
 }
+
+// Sync writes all that the file system has in memory to its image.
+func (d *Disk) Sync() error { return run("sync", "--file-system", d.mount) }
 
 // Cut has the file system fail from now on, without what was not synced.
 func (d *Disk) Cut() error {

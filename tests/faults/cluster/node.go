@@ -193,7 +193,7 @@ func (n *Node) close() {
 		n.Broker.Close()
 	}
 	for _, d := range n.Disks {
-		d.close()
+		d.Unmount()
 	}
 	if n.link != nil {
 		n.link.Close()
