@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"sync/atomic"
 	"weak"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -52,26 +53,28 @@ func (h *handlers) handleAPIVersions(r *server.Request) {
 // this request. While the broker runs, the answers change only with the metadata image.
 type encodedAPIVersions struct {
 	image  weak.Pointer[metadata.Image]
-	bodies [][]byte
+	bodies []atomic.Pointer[[]byte] // nil until a client asks for that version
 }
 
 // apiVersionsBody returns the encoded answer to a client that may use this broker. It must not be changed.
 func (h *handlers) apiVersionsBody(image *metadata.Image, version int16) []byte {
 	known := h.apiVersions.Load()
 	if known == nil || known.image.Value() != image {
-		known = &encodedAPIVersions{image: weak.Make(image)}
-		resp := h.apiVersionsResponse(image)
-		for v := int16(0); v <= h.apis.lookup(protocol.KeyAPIVersions).Max; v++ {
-			known.bodies = append(known.bodies, resp.AppendTo(nil, v))
-		}
+		versions := h.apis.lookup(protocol.KeyAPIVersions).Max + 1
+		known = &encodedAPIVersions{image: weak.Make(image), bodies: make([]atomic.Pointer[[]byte], versions)}
 		h.apiVersions.Store(known)
 	}
-	return known.bodies[version]
+	if body := known.bodies[version].Load(); body != nil {
+		return *body
+	}
+	body := h.apiVersionsResponse(image).AppendTo(make([]byte, 0, 1024), version)
+	known.bodies[version].Store(&body)
+	return body
 }
 
 // apiVersionsResponse returns the answer that lists the APIs of this broker.
 func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersionsResponse {
-	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: image.Version()}
+	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: image.Version(), APIs: make([]protocol.APIVersionRange, 0, len(h.table))}
 	for i := range h.table {
 		a := &h.table[i]
 		if !h.telemetry.Enabled() && (a.Key == protocol.KeyGetTelemetrySubscriptions || a.Key == protocol.KeyPushTelemetry) {

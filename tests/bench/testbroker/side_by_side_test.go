@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 )
@@ -51,6 +52,23 @@ func startFake(b *testing.B) broker {
 	c := start(0)
 	address := c.ListenAddrs()[0]
 	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }}
+}
+
+// startSink starts a kfake that acknowledges records without checking or keeping them. No broker can be faster, so the time
+// that it takes is the client's own.
+func startSink(b *testing.B) broker {
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	c.ControlKey(int16(kmsg.Produce), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		asked, response := request.(*kmsg.ProduceRequest).Topics[0], request.ResponseKind().(*kmsg.ProduceResponse)
+		partitions := []kmsg.ProduceResponseTopicPartition{kmsg.NewProduceResponseTopicPartition()}
+		response.Topics = []kmsg.ProduceResponseTopic{{Topic: asked.Topic, TopicID: asked.TopicID, Partitions: partitions}}
+		return response, nil, true
+	})
+	return broker{address: c.ListenAddrs()[0], stop: c.Close}
 }
 
 // samples are the times of one step. Those of the processor are of the whole process, with the client.
@@ -132,7 +150,17 @@ func BenchmarkSideBySide(b *testing.B) {
 		}
 		s.heapMB = (heapBytes() - before) / brokers / 1e6
 	}
+	var alone samples
+	sink := startSink(b)
+	defer sink.stop()
 	for i := range brokers {
+		if i < rounds {
+			client := connect(b, sink)
+			produce(b, client, values[:1])
+			runtime.GC()
+			alone.measure(func() { produce(b, client, values) })
+			client.Close()
+		}
 		for _, s := range sides {
 			client := connect(b, s.running[i])
 			s.first.measure(func() { produce(b, client, values[:1]) })
@@ -159,4 +187,5 @@ func BenchmarkSideBySide(b *testing.B) {
 	row(fmt.Sprintf("%d records of %d bytes", records, recordBytes), &ours.many, &fake.many, "half of kfake's", ours.many.median() <= fake.many.median()/2)
 	row("Reset", &ours.resets, &fake.resets, "5 ms", ours.resets.median() <= 5*time.Millisecond)
 	table.Flush()
+	fmt.Printf("The client alone, with a broker that only acknowledges, takes %v for the %d records.\n", &alone, records)
 }
