@@ -68,6 +68,7 @@ func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.BytesIn })
 	w.Counter("kafka_server_brokertopicmetrics_bytesout_total", "Bytes of records sent to consumers.", m.BytesOut.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.BytesOut })
+	w.Counter("kafka_server_brokertopicmetrics_replicationbytesout_total", "Bytes of records sent to followers.", m.ReplicationBytesOut.Load())
 	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records refused because a batch was larger than max.message.bytes.", m.BytesRejected.Load())
 	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total", "Partitions of Produce requests that had records for a log here.", m.Produces.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Produces })

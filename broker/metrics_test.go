@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,6 +113,24 @@ func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 	} {
 		if !strings.Contains(string(out.Bytes()), want+"\n") {
 			t.Errorf("%q is missing", want)
+		}
+	}
+}
+
+// Apache Kafka has BytesOutPerSec for consumers and ReplicationBytesOutPerSec for followers.
+func TestBytesForFollowersAreCountedApart(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 3)
+	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Replicas: 3, Records: []brokertest.Record{{Value: []byte("one")}}})
+	eventually(t, func() bool {
+		return slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool { return b.Broker().Metrics.ReplicationBytesOut.Load() > 0 })
+	})
+	for _, b := range brokers {
+		var out exposition.Writer
+		b.Broker().WriteMetrics(&out, false)
+		for line := range strings.Lines(string(out.Bytes())) {
+			if strings.HasPrefix(line, "kafka_server_brokertopicmetrics_bytesout_total") && !strings.HasSuffix(line, " 0\n") {
+				t.Errorf("without a consumer: %s", line)
+			}
 		}
 	}
 }

@@ -46,7 +46,11 @@ func (f *fetch) answer() {
 		f.answerNothingYet()
 		return
 	}
-	f.h.Metrics.BytesOut.Add(f.answerPartitions())
+	if bytes := f.answerPartitions(); f.replica {
+		f.h.Metrics.ReplicationBytesOut.Add(bytes)
+	} else {
+		f.h.Metrics.BytesOut.Add(bytes)
+	}
 	f.encode()
 }
 
@@ -121,11 +125,10 @@ func (f *fetch) answerPartition(i int) int64 {
 	*out = res.out
 	f.owner = append(f.owner, i)
 	size := int64(max(0, res.out.RecordsSize))
-	if size > 0 {
+	if size > 0 && f.replica {
+		f.h.sending.Record(res.source.TopicPartition, size, time.Now())
+	} else if size > 0 {
 		res.source.Traffic.BytesOut.Add(size)
-		if f.replica {
-			f.h.sending.Record(res.source.TopicPartition, size, time.Now())
-		}
 	}
 	return size
 }

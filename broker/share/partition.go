@@ -406,6 +406,7 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 		if len(got.batches) > 0 {
 			got.records = cutRecords(records, found, places, got.batches)
 			p.hosted.Traffic.BytesOut.Add(int64(len(got.records)))
+			p.h.Metrics.BytesOut.Add(int64(len(got.records)))
 			return got, nil
 		}
 	}
