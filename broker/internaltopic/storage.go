@@ -5,6 +5,7 @@ package internaltopic
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
@@ -107,12 +108,16 @@ func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement
 		return
 	}
 	result := make(chan error, 1)
+	gaveUp := new(atomic.Bool)
+	ack.GaveUp = gaveUp
 	when(p, ack, func(err error) { result <- err })
 	go func() {
 		select {
 		case err := <-result:
 			done(err)
 		case <-time.After(timeout):
+			gaveUp.Store(true)
+			p.NoteGaveUp()
 			done(protocol.ErrRequestTimedOut)
 		case <-s.Done.Done():
 			done(protocol.ErrNotLeaderOrFollower)
