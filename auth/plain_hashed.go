@@ -107,7 +107,7 @@ func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword
 	h.salt, err = base64.StdEncoding.DecodeString(parts[1])
 	h.hash, err2 = base64.StdEncoding.DecodeString(parts[2])
 	if err != nil || err2 != nil || len(h.salt) < 8 || len(h.hash) < 16 || len(h.hash) > 1024 {
-		return nil, errors.New("salt or hash is not base64, or too short")
+		return nil, errors.New("salt or hash is not base64, or too short or too long")
 	}
 	return h, nil
 }

@@ -171,7 +171,7 @@ func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, e
 	info, err := l.appendAsFollowerLocked(set, records[:set.size], leaderEpoch)
 	l.mu.Unlock()
 	if err != nil {
-		return info, l.fail("append to", err)
+		return info, l.fail("append", err)
 	}
 	return info, nil
 }

@@ -68,7 +68,7 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 	if w.writeErr != nil {
 		// The producers' state includes batches that were not written, so it must be loaded again.
 		l.producers, l.producersLost = nil, true
-		w.writeErr = l.fail("append to", w.writeErr)
+		w.writeErr = l.fail("append", w.writeErr)
 	}
 	mustSync := w.appended && w.writeErr == nil && l.mustSyncLocked(cfg)
 	l.mu.Unlock()
@@ -80,7 +80,7 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		switch {
 		case !a.appending:
 		case a.Err != nil:
-			a.Err, a.Info = l.fail("append to", a.Err), l.refused()
+			a.Err, a.Info = l.fail("append", a.Err), l.refused()
 		case !a.Info.Duplicate:
 			a.Info.MustSync = mustSync
 		}

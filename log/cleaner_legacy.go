@@ -23,7 +23,7 @@ func (f *batchFilter) writeLegacy(dst []byte, h *protocol.RecordBatch, batch []b
 		attributes = attributeLogAppendTime
 	}
 	if h.Codec() == protocol.CodecNone {
-		return dst, fmt.Errorf("batch at offset %d: magic %d within magic %d", h.BaseOffset, h.Magic, h.Magic)
+		return dst, fmt.Errorf("batch at offset %d: an uncompressed message of magic %d cannot be compacted in part", h.BaseOffset, h.Magic)
 	}
 	err := f.eachKept(h, batch, func(r *protocol.Record) error {
 		if first < 0 {

@@ -25,7 +25,7 @@ func (l *Log) SegmentOffsetsBefore(timestamp int64, maxCount int, upTo UpTo) ([]
 		case err == nil:
 			modified = info.ModTime().UnixMilli()
 		case !errors.Is(err, fs.ErrNotExist): // a segment that was just deleted counts as just written
-			return nil, l.fail("read the time of", err)
+			return nil, l.fail("read the time", err)
 		}
 		places = append(places, place{max(s.baseOffset, start), modified})
 	}

@@ -26,7 +26,7 @@ var errNotAuthenticated = errors.New("the client has not authenticated")
 var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.EOF)
 
 // errTokenGone refuses a login by a delegation token that was removed during the login.
-var errTokenGone = errors.New("the delegation token has been removed meanwhile")
+var errTokenGone = errors.New("the delegation token has been removed")
 
 // beginAuthentication starts the authentication that the listener requires. It performs the TLS handshake immediately. For
 // SASL it creates an [auth.Gate], the state machine through which the reading goroutine then passes every frame.

@@ -258,7 +258,7 @@ func serve(ctx context.Context, o server.Options) error {
 	select {
 	case <-ctx.Done():
 	case failure = <-s.Failed():
-		logger.Error("Shutdown broker because its directories have failed", "err", failure)
+		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure)
 	}
 	stopBeside()
 	notifySystemd("STOPPING=1") // only updates the status that systemd shows

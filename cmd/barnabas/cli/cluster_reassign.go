@@ -248,7 +248,7 @@ func (s *clusterState) partitionsNamed(specs []string) ([]*clusterPartition, err
 		}
 		known := there[topic]
 		if known == nil {
-			return nil, failed(kerr.UnknownTopicOrPartition, "cannot reassign topic %s", topic)
+			return nil, failed(kerr.UnknownTopicOrPartition, "cannot find topic %s", topic)
 		}
 		var numbers []int32
 		for _, p := range known {

@@ -169,7 +169,7 @@ func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 			}
 		}
 		if !found {
-			return nil, &failure{what: "cannot copy", why: fmt.Sprintf("there is no topic %s", pattern)}
+			return nil, &failure{what: "cannot choose the topics", why: fmt.Sprintf("there is no topic %s", pattern)}
 		}
 	}
 	slices.Sort(names)

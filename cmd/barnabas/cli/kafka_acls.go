@@ -26,6 +26,8 @@ func runKafkaACLs(e *env, args []string) error {
 		for i, arg := range args {
 			if arg == "--bootstrap-controller" && i+1 < len(args) {
 				e.bootstrap = args[i+1]
+			} else if addresses, ok := strings.CutPrefix(arg, "--bootstrap-controller="); ok {
+				e.bootstrap = addresses
 			}
 		}
 	}

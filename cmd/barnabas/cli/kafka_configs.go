@@ -79,7 +79,7 @@ func runKafkaConfigs(e *env, args []string) error {
 			return err
 		}
 	} else if len(types) > 1 || len(entityNames) > 1 {
-		return &usageError{message: "Only users and clients can be named together"}
+		return &usageError{message: "Give one entity type and one name; only users and clients can be combined"}
 	}
 	if len(entityNames) > 0 {
 		name, isDefault = entityNames[0], entityNames[0] == ""

@@ -25,13 +25,13 @@ type quotaTarget struct{ types, names []string }
 func (t *quotaTarget) check() error {
 	for _, kind := range t.types {
 		if _, ok := quotaEntities[kind]; !ok {
-			return &usageError{message: "Only users and clients can be named together, not " + kind}
+			return &usageError{message: "The entity type " + kind + " cannot be combined with another; only users and clients can"}
 		}
 	}
 	slice := slices.Clone(t.types)
 	slices.Sort(slice)
 	if len(slices.Compact(slice)) != len(t.types) || len(t.types) > 1 && slices.Contains(t.types, "ips") {
-		return &usageError{message: "Only users and clients can be named together"}
+		return &usageError{message: "Give each entity type only once, and do not combine ips with another type"}
 	}
 	if len(t.names) > len(t.types) {
 		return &usageError{message: "More entity names specified than entity types"}
@@ -98,7 +98,7 @@ func (e *env) kafkaAlterScram(ctx context.Context, a *admin, user string, add []
 	for _, kv := range add {
 		m := scramText.FindStringSubmatch(kv[1])
 		if m == nil {
-			return &usageError{message: "Invalid credential property " + kv[0] + ": it is [iterations=N,password=...]"}
+			return &usageError{message: "Invalid credential property " + kv[0] + ": expected [password=...] or [iterations=N,password=...]"}
 		}
 		iterations := scramDefaultIterations
 		if m[1] != "" && m[1] != "-1" {

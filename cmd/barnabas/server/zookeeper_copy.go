@@ -148,7 +148,7 @@ func lockDirs(b *config.Broker) (unlock func(), err error) {
 		lock, err := log.OS{}.Lock(path)
 		if err != nil {
 			unlock()
-			return nil, fmt.Errorf("the broker of this server.properties is running: %w", err)
+			return nil, fmt.Errorf("cannot lock %s; is the broker of this server.properties still running? %w", dir, err)
 		}
 		locks = append(locks, lock)
 	}
@@ -179,7 +179,10 @@ func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string
 		return "", err
 	}
 	back, err := readCopy([]string{filepath.Dir(path)})
-	if err != nil || len(back.Records) != len(records)-1 {
+	if err == nil && len(back.Records) != len(records)-1 {
+		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records)-1)
+	}
+	if err != nil {
 		return "", fmt.Errorf("%s cannot be read back: %w", path, err)
 	}
 	return path, nil
