@@ -1,0 +1,149 @@
+package log
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+)
+
+// journalTail is the end of a log that is to be written to the journal.
+type journalTail struct {
+	log         *Log
+	truncations uint32
+	segment     *segment
+	from, end   int64 // offsets
+	pos, size   int64 // the same places in the file of the segment
+}
+
+// journalTail returns what the journal would need of the log. ok is false if the log has to sync its own files.
+func (l *Log) journalTail() (t journalTail, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.segments.Load().active()
+	t = journalTail{l, l.truncations.Load(), s, l.durableOffset.Load(), l.logEndOffset.Load(), l.durablePos, s.size.Load()}
+	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.namesChanged.Load() &&
+		l.successor == nil && l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
+	return t, ok
+}
+
+// write makes the ends of logs durable. It returns the logs for which it has done that, and the others.
+func (j *journal) write(logs []*Log) (done, left []*Log) {
+	var tails []journalTail
+	size := int64(0)
+	for _, l := range logs {
+		t, ok := l.journalTail()
+		switch {
+		case t.end <= t.from && l.Err() == nil:
+			done = append(done, l) // another sync came first
+		case ok && size < journalMaxRound:
+			tails = append(tails, t)
+			size += t.size - t.pos
+		default:
+			left = append(left, l)
+		}
+	}
+	if len(tails) == 0 {
+		return done, left
+	}
+	written, err := j.writeTails(tails)
+	if err != nil {
+		j.dir.warn("write the journal", err)
+	}
+	j.emptyFull()
+	for i := range tails {
+		if l := tails[i].log; written && l.raiseJournaled(&tails[i]) {
+			done = append(done, l)
+		} else {
+			left = append(left, l)
+		}
+	}
+	return done, left
+}
+
+// raiseJournaled records that the journal has the end of the log. It returns false if that has been cut off since.
+func (l *Log) raiseJournaled(t *journalTail) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.truncations.Load() != t.truncations || l.truncating.Load() || l.successor != nil || l.durableIn != t.segment {
+		return false
+	}
+	if t.end > l.durableOffset.Load() {
+		l.durableOffset.Store(t.end)
+		l.durablePos = t.size
+	}
+	return true
+}
+
+// writeTails writes the tails and syncs them. written is false if there is no room now, or after an error.
+func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	f, err := j.fileLocked(false)
+	if f == nil {
+		return false, err
+	}
+	j.buf = j.buf[:0]
+	for i := range tails {
+		t := &tails[i]
+		start := len(j.buf)
+		j.buf = append(j.buf, make([]byte, journalRecordSize)...)
+		o, err := t.log.acquire(t.segment, false)
+		if err != nil {
+			return false, nil // the log's own sync will say why
+		}
+		j.buf, err = o.file.appendRange(j.buf, t.pos, t.size-t.pos)
+		o.file.release()
+		if err != nil {
+			return false, nil
+		}
+		sealJournalRecord(j.buf[start:], f.salt, journalKeyOf(t.log), t.from, false)
+	}
+	// A truncation sets truncating before it calls forget, which waits for mu. So either the truncation is seen here, or
+	// its record follows these.
+	for i := range tails {
+		if l := tails[i].log; l.truncating.Load() || l.truncations.Load() != tails[i].truncations {
+			return false, nil
+		}
+	}
+	for i := range tails { // first, because a start can find the records also if their sync fails
+		f.logs[journalKeyOf(tails[i].log)] = true
+	}
+	err = j.appendLocked(f)
+	return err == nil, err
+}
+
+// sealJournalRecord fills in everything before the batches of a record.
+func sealJournalRecord(b []byte, salt uint64, key journalKey, offset int64, forgets bool) {
+	partition := uint32(key.partition)
+	if forgets {
+		partition |= journalForgets
+	}
+	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-journalRecordSize))
+	binary.BigEndian.PutUint32(b[8:], partition)
+	copy(b[12:], key.topicID[:])
+	binary.BigEndian.PutUint64(b[28:], uint64(offset))
+	binary.BigEndian.PutUint32(b, journalChecksum(salt, b[4:]))
+}
+
+func journalChecksum(salt uint64, b []byte) uint32 {
+	var s [8]byte
+	binary.BigEndian.PutUint64(s[:], salt)
+	return crc32.Update(crc32.Checksum(s[:], progressTable), progressTable, b)
+}
+
+// appendLocked writes what is in buf to the current file and syncs it. After an error nothing is written to the file any
+// more: what the error has left could seem to belong to the next records.
+func (j *journal) appendLocked(f *journalFile) error {
+	_, err := f.file.WriteAt(j.buf, f.size)
+	if err == nil {
+		err = syncFile(f.file)
+	}
+	if err != nil {
+		j.current, f.isFull = nil, true
+		return err
+	}
+	f.size += int64(len(j.buf))
+	if cap(j.buf) > 1<<20 {
+		j.buf = nil
+	}
+	return nil
+}
