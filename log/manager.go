@@ -229,6 +229,7 @@ func (m *Manager) open(ctx context.Context) error {
 	m.running.Store(true)
 	m.RunSpaceCheck()
 	for _, d := range m.live() {
+		d.lowerRecoveryPoints()
 		d.journal.emptyFull()
 	}
 	m.startBackground()

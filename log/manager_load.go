@@ -81,9 +81,37 @@ func (m *Manager) load(ctx context.Context) error {
 	}
 	for _, r := range loads {
 		r.findAbsent()
+		r.findStaleEntries()
 		m.opts.Logger.Info("Loaded logs", "dir", r.dir.path, "count", len(r.names), "clean", r.clean)
 	}
 	return nil
+}
+
+// findStaleEntries finds the entries of the recovery point checkpoint that would be wrong for records that are appended
+// from now on: those of logs that are not in the directory, and those above the end of their logs.
+func (r *dirLoad) findStaleEntries() {
+	d := r.dir
+	d.deleted = make(map[protocol.TopicPartition]bool)
+	for tp, offset := range r.recoveryPoints {
+		if l := r.manager.logs[tp]; l == nil || l.location.Load().dir != d {
+			d.deleted[tp] = true
+		} else if offset > l.recoveryPoint.Load() {
+			d.recoveryPointsAhead = true
+		}
+	}
+}
+
+// lowerRecoveryPoints writes the recovery points at the end of the start, if their file has one above the end of its
+// log. The next start would neither check the batches that are appended below it nor take them from the journal.
+func (d *dataDir) lowerRecoveryPoints() {
+	// The file of another program is replaced soon in any case, and before the journal is used.
+	if !d.recoveryPointsAhead || !d.claimed.Swap(false) {
+		return
+	}
+	if err := d.claim(); err != nil {
+		d.recoveryPointsChanged.Store(true)
+		d.fail("write a checkpoint", err)
+	}
 }
 
 // prepare reads the files that belong to the directory itself. It removes the marker of the clean shutdown, because a
@@ -307,6 +335,7 @@ func (m *Manager) addLoaded(l *Log) {
 	logs := m.listOf(l)
 	if other := logs[l.partition]; other != nil {
 		m.duplicates = append(m.duplicates, duplicateLogs{other, l})
+		l.location.Load().dir.recoveryPointsAhead = true // findStaleEntries does not see this log, and it may be kept
 		return
 	}
 	logs[l.partition] = l

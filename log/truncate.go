@@ -186,17 +186,21 @@ func (l *Log) distrust(offset int64) error {
 		return err
 	}
 	l.namesChanged.Store(true)
-	l.gapsBelow.Store(min(l.gapsBelow.Load(), offset))
+	gapsBelow, recoveryPoint := l.gapsBelow.Load(), l.recoveryPoint.Load()
+	l.gapsBelow.Store(min(gapsBelow, offset))
+	l.recoveryPoint.Store(min(recoveryPoint, offset))
+	if offset < recoveryPoint && !l.IsFuture() {
+		if err := l.manager.checkpointRecoveryPoints(dir); err != nil {
+			// Nothing has been cut off, and the next try must write the checkpoint again.
+			l.gapsBelow.Store(gapsBelow)
+			l.recoveryPoint.Store(recoveryPoint)
+			dir.recoveryPointsChanged.Store(true)
+			return err
+		}
+	}
 	l.durableOffset.Store(min(l.durableOffset.Load(), offset))
 	l.syncedOffset.Store(min(l.syncedOffset.Load(), offset))
-	if offset >= l.recoveryPoint.Load() {
-		return nil
-	}
-	l.recoveryPoint.Store(offset)
-	if l.IsFuture() {
-		return nil
-	}
-	return l.manager.checkpointRecoveryPoints(dir)
+	return nil
 }
 
 // lowerStartLocked lowers the log start offset and writes its checkpoint, before a truncation below that offset changes
