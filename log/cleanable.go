@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -136,6 +138,24 @@ func (l *Log) NewCleanedSegment(baseOffset int64) (CleanedSegment, error) {
 		return nil, errors.Join(err, c.Discard())
 	}
 	return c, nil
+}
+
+// removeCleanedFiles removes the .cleaned files that an earlier pass could not remove. A start that found one would take
+// the .swap files of later segments for incomplete and remove them, even if the segments that they replace are gone.
+func (l *Log) removeCleanedFiles() error {
+	dir := l.Dir()
+	files, err := l.fs().ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if _, suffix, ok := parseSegmentName(f.Name()); ok && !f.IsDir() && strings.HasSuffix(suffix, cleanedSuffix) {
+			if err := removeIfExists(l.fs(), filepath.Join(dir, f.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (c *cleanedSegment) path(suffix string) string {

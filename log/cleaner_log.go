@@ -25,8 +25,8 @@ type CleanableLog interface {
 	// LastRecordsOfProducers returns what must be kept of each active producer.
 	LastRecordsOfProducers() map[int64]LastRecord
 
-	// SyncForCompaction makes everything below offset durable, and then the recovery point too. It is called before
-	// the first ReplaceSegments of a pass.
+	// SyncForCompaction makes everything below offset durable, and then the recovery point too. It removes the .cleaned
+	// files of earlier passes. It is called before the first NewCleanedSegment of a pass.
 	SyncForCompaction(offset int64) error
 
 	// NewCleanedSegment creates an empty segment whose files have the suffix .cleaned.

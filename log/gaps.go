@@ -106,12 +106,16 @@ func (m *Manager) gapEntries(d *dataDir) (entries []PartitionOffset) {
 
 // SyncForCompaction makes everything below offset durable and writes the new recovery point to the checkpoint. After that,
 // compaction may leave gaps below offset without recovery mistaking them for lost data.
+// It also removes the files that a failed pass has left.
 func (l *Log) SyncForCompaction(offset int64) error {
 	if err := l.flushTo(offset); err != nil {
 		return l.fail("flush", err)
 	}
 	if l.recoveryPoint.Load() < offset {
 		return errSegmentGone // the log was truncated during the flush
+	}
+	if err := l.removeCleanedFiles(); err != nil {
+		return err
 	}
 	d := l.location.Load().dir
 	if err := l.manager.checkpointRecoveryPoints(d); err != nil {
