@@ -147,6 +147,11 @@ func (m *Manager) RunUrgent() {
 		d.finishLogs()
 		d.flusher.retry()
 		d.journal.emptyFull()
+		if m.cleaner != nil {
+			if err := m.cleaner.retryCheckpoint(d.path); err != nil {
+				d.warn("write the cleaner's checkpoint", err)
+			}
+		}
 		if d.rolledUnlisted.Swap(false) {
 			d.recoveryPointsChanged.Store(true)
 			listed = false

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -108,6 +109,8 @@ type cleanerDir struct {
 	file    *CheckpointFile
 	offsets map[protocol.TopicPartition]int64 // first dirty offsets
 	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
+
+	unwritten atomic.Bool // the last write of the file has failed
 }
 
 // CleanerStatus is for metrics.

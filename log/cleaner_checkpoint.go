@@ -5,7 +5,7 @@ import (
 )
 
 // updateCheckpoints calls change with the first dirty offsets of a data directory. If change reports that it modified
-// them, the checkpoint file is rewritten.
+// them, or if the last write has failed, the checkpoint file is rewritten.
 func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol.TopicPartition]int64) bool) error {
 	c.mu.Lock()
 	d := c.dirs[dir]
@@ -16,7 +16,7 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 	d.writing.Lock()
 	defer d.writing.Unlock()
 	c.mu.Lock()
-	changed := change(d.offsets)
+	changed := change(d.offsets) || d.unwritten.Load()
 	var entries []PartitionOffset
 	if changed {
 		entries = make([]PartitionOffset, 0, len(d.offsets))
@@ -28,7 +28,43 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 	if !changed {
 		return nil
 	}
-	return d.file.Write(entries)
+	err := d.file.Write(entries)
+	d.unwritten.Store(err != nil)
+	return err
+}
+
+// retryCheckpoint writes the checkpoint of a data directory if the last write has failed. The file may have an offset
+// that is too high.
+func (c *Cleaner) retryCheckpoint(dir string) error {
+	c.mu.Lock()
+	d := c.dirs[dir]
+	c.mu.Unlock()
+	if d == nil || !d.unwritten.Load() {
+		return nil
+	}
+	return c.updateCheckpoints(dir, func(map[protocol.TopicPartition]int64) bool { return false })
+}
+
+// correctCleanerCheckpoint is called at the start. It removes the entries of logs that are not in the directory, and
+// resets those above the end of their logs. A crash leaves them in a deletion, a move or a truncation. Records that
+// are appended below such an offset would count as compacted: their tombstones would expire, and older values stay.
+func (m *Manager) correctCleanerCheckpoint(d *dataDir) {
+	err := m.cleaner.updateCheckpoints(d.path, func(offsets map[protocol.TopicPartition]int64) (changed bool) {
+		for tp, offset := range offsets {
+			switch l, broken := m.logs[tp], m.broken[tp]; {
+			case l == nil && broken != nil && broken.Dir == d.path:
+			case l == nil || l.location.Load().dir != d:
+				delete(offsets, tp)
+				changed = true
+			case offset > l.LogEndOffset():
+				offsets[tp], changed = l.LogStartOffset(), true
+			}
+		}
+		return changed
+	})
+	if err != nil {
+		d.warn("write the cleaner's checkpoint", err)
+	}
 }
 
 func (c *Cleaner) setCheckpoint(dir string, tp protocol.TopicPartition, offset int64) error {

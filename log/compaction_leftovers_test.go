@@ -68,3 +68,66 @@ func TestLeftoverOfFailedCompactionCostsNoSegment(t *testing.T) {
 	kill(m)
 	wantRange(t, readAll(t, compactingManager(t, dir, OS{}, clock).Get(testPartition), 1000), 1, 4)
 }
+
+// Compaction looks for no keys below its checkpoint, but lets tombstones expire there. So the checkpoint must never
+// cover records that were appended after it was written.
+func TestDeletedKeyStaysDeletedAfterCheckpointWasNotLowered(t *testing.T) {
+	shorten := map[string]func(*Manager, *Log){
+		"deletion":   func(m *Manager, _ *Log) { m.Delete(testPartition) },
+		"truncation": func(_ *Manager, l *Log) { truncateTo(l, 0) },
+	}
+	for name, shorten := range shorten {
+		for _, killed := range []bool{true, false} { // before the checkpoint is written; or the disk is full at that time
+			dir, fsys, clock := t.TempDir(), &errorFS{}, newTestClock()
+			m := compactingManager(t, dir, fsys, clock)
+			l := testLog(t, m, nil)
+			restart := func() {
+				kill(m)
+				m = compactingManager(t, dir, fsys, clock)
+				l = testLog(t, m, nil)
+			}
+			clean := func() {
+				if _, err := m.Cleaner().CleanOnce(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				clock.advance(2 * time.Hour)
+			}
+			for range 3 {
+				putKey(t, l, "other", []byte("v"))
+			}
+			clean()
+			fsys.set(func(_, name string) error {
+				if strings.Contains(name, CleanerOffsetCheckpointName) {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+			shorten(m, l)
+			fsys.set(nil)
+			if killed {
+				restart()
+			}
+			m.RunUrgent()
+			l = testLog(t, m, nil)
+			putKey(t, l, "deleted", []byte("v"))
+			putKey(t, l, "deleted", nil)
+			restart()
+			for range 3 {
+				putKey(t, l, "other", []byte("v"))
+				clean()
+			}
+			err := l.EachBatch(0, func(batch []byte) error {
+				records, err := protocol.ReadRecords(batch)
+				for _, r := range records {
+					if string(r.Key) == "deleted" && r.Value != nil {
+						t.Errorf("%s, killed %v: offset %d has a value of the deleted key", name, killed, r.Offset)
+					}
+				}
+				return err
+			}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}

@@ -256,11 +256,17 @@ func (m *Manager) makeCleaner() error {
 	}
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
 	c, err := NewCleaner(o)
+	if err != nil {
+		return err
+	}
 	m.cleaner = c
 	for tp := range m.futures {
 		m.pauseCleaning(tp) // see CreateFuture
 	}
-	return err
+	for _, d := range m.live() {
+		m.correctCleanerCheckpoint(d)
+	}
+	return nil
 }
 
 // Cleaner compacts the logs; nil if compaction is off.
