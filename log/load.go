@@ -41,6 +41,8 @@ type logLoad struct {
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
 	// batches. It is noTxnsDoubted if the indexes are complete.
 	txnsFrom int64
+	// The base offsets of the files that end in damagedTxnIndexSuffix.
+	damagedTxnIndexes []int64
 }
 
 // run reads the directory, repairs what a crash or an interrupted compaction has left, and makes the log ready.
@@ -225,6 +227,8 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			s.size.Store(info.Size())
 			r.segments = append(r.segments, s)
 			bySegment[base] = s
+		case damagedTxnIndexSuffix:
+			r.damagedTxnIndexes = append(r.damagedTxnIndexes, base)
 		case ProducerSnapshotSuffix:
 			if !f.IsDir() {
 				r.snapshots = append(r.snapshots, base)
@@ -529,7 +533,10 @@ func (r *logLoad) finish(end int64) error {
 	r.epochs.TruncateFromEnd(end)
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
-	return r.loadProducers(end)
+	if err := r.loadProducers(end); err != nil {
+		return err
+	}
+	return r.syncRebuiltTxnIndexes()
 }
 
 // firstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the

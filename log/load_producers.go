@@ -9,10 +9,17 @@ import (
 // noTxnsDoubted is the value of logLoad.txnsFrom if no transaction index can lack entries.
 const noTxnsDoubted = math.MaxInt64 - 1
 
-// checkTxnIndexes empties damaged transaction indexes. They are rebuilt from the batches.
+// damagedTxnIndexSuffix ends the name of a damaged transaction index until the rebuilt one is on the disk. It tells a
+// start after another crash that the index may lack entries, also below the recovery point.
+const damagedTxnIndexSuffix = TxnIndexSuffix + ".damaged"
+
+// checkTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
 func (r *logLoad) checkTxnIndexes() error {
 	r.txnsFrom = noTxnsDoubted
 	for _, s := range r.segments {
+		if slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
+			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
+		}
 		x := s.txnIndex.Load()
 		if x == nil {
 			continue
@@ -21,9 +28,37 @@ func (r *logLoad) checkTxnIndexes() error {
 		if errors.Is(err, ErrCorruptTxnIndex) {
 			r.log.manager.opts.Logger.Warn("Transaction index is damaged and is made anew", "partition", r.log.partition, "err", err)
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
-			err = x.Reset()
+			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
+			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isFull(err) {
+				err = x.Reset()
+			}
 		}
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// syncRebuiltTxnIndexes syncs the transaction indexes that were rebuilt below the recovery point, because no flush
+// does that. Then it removes the damaged ones.
+func (r *logLoad) syncRebuiltTxnIndexes() error {
+	l := r.log
+	if l.owesTxns || len(r.damagedTxnIndexes) == 0 && r.txnsFrom >= r.recoveryPoint {
+		return nil
+	}
+	for _, s := range r.segments {
+		if x := s.txnIndex.Load(); x != nil && s.baseOffset >= r.txnsFrom {
+			if err := x.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+	if err := l.fs().SyncDir(r.dir); err != nil {
+		return err
+	}
+	for _, base := range r.damagedTxnIndexes {
+		if err := r.removeLeftover(segmentName(base, damagedTxnIndexSuffix)); err != nil {
 			return err
 		}
 	}

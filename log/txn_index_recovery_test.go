@@ -214,3 +214,51 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 		})
 	}
 }
+
+// A power cut can leave zeros at the end of a transaction index. The start then rebuilds all of it, also the entries
+// below the recovery point. The next start must do that again unless they are on the disk.
+func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	options := func(fsys FS, boot string) ManagerOptions {
+		return ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: fsys, BootID: boot, NoBackground: true, RecoveryThreads: 1}
+	}
+	open := func(fsys FS, boot string) *Manager {
+		return testManager(t, "", func(o *ManagerOptions) { *o = options(fsys, boot) })
+	}
+	first := newFaultyFS()
+	m := open(first, "1")
+	l := testLog(t, m, nil)
+	var txns []endedTxn
+	for i := range int32(10) {
+		txns = append(txns, appendTxn(t, l, r, i))
+		if i >= 8 { // so a start need not read the batches before
+			if err := l.producers.TakeSnapshot(true); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	m.RunCheckpoint()
+	kill(m)
+	index := first.names["/d/t-0/"+segmentName(0, TxnIndexSuffix)]
+	index.data = append(index.data, make([]byte, abortedTxnSize)...)
+	index.durable = slices.Clone(index.data)
+	for _, power := range []bool{false, true} {
+		for change, died := 1, true; died && !t.Failed(); change++ {
+			fsys, boot := first.cutPower(r), "2"
+			fsys.dieAfter(change)
+			if m, err := OpenManager(t.Context(), options(fsys, boot)); err == nil {
+				kill(m)
+			}
+			if died = fsys.revive(); power {
+				fsys, boot = fsys.cutPower(r), "3"
+			}
+			wantAborted(t, fmt.Sprintf("change %d, power cut %v", change, power), open(fsys, boot).Get(testPartition), txns)
+			if _, err := fsys.Stat("/d/t-0/" + segmentName(0, TxnIndexSuffix) + ".damaged"); err == nil {
+				t.Errorf("change %d, power cut %v: the damaged index is still there", change, power)
+			}
+		}
+	}
+}
