@@ -17,6 +17,11 @@ func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (Fet
 	for {
 		seen := l.seen()
 		data, err := l.read(offset, maxBytes, upTo, minOneBatch)
+		if upTo == UpToLastStable && err == nil && (seen.truncating || l.truncations.Load() != seen.truncations) {
+			// An abort marker may have been cut off with its index entry, while the last stable offset was still above.
+			data.Region.Release()
+			err = errSegmentGone
+		}
 		if err == nil {
 			return data, nil
 		}

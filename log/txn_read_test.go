@@ -198,3 +198,29 @@ func TestASnapshotThatFailedIsTakenAtTheShutdown(t *testing.T) {
 		t.Errorf("high watermark %d, last stable offset %d with a transaction open from 0", l.HighWatermark(), l.LastStableOffset())
 	}
 }
+
+// A truncation that removes an abort marker opens its transaction again, and removes the entry of the transaction
+// index. A read from a follower that is under way has the old last stable offset.
+func TestReadDuringTruncationHidesNoAbortedTransaction(t *testing.T) {
+	var l *Log
+	reading := false
+	hook := func(file string) {
+		if reading && strings.HasSuffix(file, TxnIndexSuffix) {
+			reading = false
+			if cut, err := truncateTo(l, 1); !cut || err != nil {
+				t.Error(cut, err)
+			}
+		}
+	}
+	l = testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = hookedFS{hook: hook} }), nil)
+	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
+		t.Fatal(err)
+	}
+	l.RaiseHighWatermark(2, noLeaderEpoch)
+	reading = true
+	read, err := l.Read(0, 1, UpToLastStable, true)
+	if err != nil || reading || read.Region.Size() > 0 {
+		t.Errorf("%d bytes with the aborted transactions %v, and %v", read.Region.Size(), read.AbortedTransactions, err)
+	}
+	read.Region.Release()
+}
