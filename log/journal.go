@@ -45,6 +45,7 @@ type journal struct {
 	current    *journalFile // nil until something is written
 	generation uint64       // of the newest file
 	closed     bool
+	oldSynced  bool // the files of an earlier process have been synced
 	buf        []byte
 }
 
@@ -286,6 +287,9 @@ func (d *dataDir) unloaded(named map[journalKey]bool) error {
 func (j *journal) forget(l *Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if err := j.syncOldLocked(); err != nil {
+		return err
+	}
 	key := journalKeyOf(l)
 	if !j.hasLocked(key) {
 		return nil
@@ -305,6 +309,20 @@ func (j *journal) forget(l *Log) error {
 		return err
 	}
 	j.noteVoid(key, f)
+	return nil
+}
+
+// syncOldLocked syncs the files of an earlier process, once. It may have been killed when it had made records void and
+// not synced that. A power cut would then bring back records of which this process does not know.
+func (j *journal) syncOldLocked() error {
+	for _, f := range j.files {
+		if f.isOld && !j.oldSynced {
+			if err := syncIfExists(j.fs(), filepath.Join(j.dir.path, f.name)); err != nil {
+				return err
+			}
+		}
+	}
+	j.oldSynced = true
 	return nil
 }
 

@@ -135,3 +135,35 @@ func TestTruncatedRecordsStayVoidAfterUnfinishedShutdown(t *testing.T) {
 		t.Errorf("the log was truncated to 1, and ends at %d", end)
 	}
 }
+
+// A process can be killed when it has written the record of a truncation and not synced it. The next one finds the
+// record, and so writes none when it truncates the log.
+func TestTruncatedRecordsStayVoidAfterKillAndPowerCut(t *testing.T) {
+	options := func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" }
+	for change, died := 1, true; died; change++ {
+		fsys := newFaultyFS()
+		m, logs := openPartitions(t, fsys, 2, options)
+		for range 3 {
+			appendDurably(t, logs[0])
+			appendDurably(t, logs[1])
+		}
+		fsys.dieAfter(change)
+		truncateTo(logs[0], 1)
+		died = fsys.revive()
+		kill(m)
+		fsys.MkdirAll("/d/broken-1/00000000000000000000.log", 0o755) // keeps the old file
+		m, logs = openPartitions(t, fsys, 1, options)
+		cut, err := truncateTo(logs[0], 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		kill(m)
+		for seed := uint64(0); cut && seed < 8; seed++ {
+			m, logs = openPartitions(t, fsys.cutPower(rand.New(rand.NewPCG(seed, 1))), 1, func(o *ManagerOptions) { o.NoBackground = true })
+			if end := logs[0].LogEndOffset(); end != 1 {
+				t.Fatalf("kill at change %d, seed %d: the log was truncated to 1, and ends at %d", change, seed, end)
+			}
+			kill(m)
+		}
+	}
+}

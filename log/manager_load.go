@@ -144,8 +144,13 @@ func (r *dirLoad) prepare() error {
 	r.recoveryPoints = r.readCheckpoint(d.recoveryPoints)
 	others := writtenByOthers(r.recoveryPoints)
 	d.claimed.Store(!others && len(r.recoveryPoints) > 0)
-	if clean {
-		for _, name := range append(journals, progressName) { // Apache Kafka does not remove these files
+	// Apache Kafka leaves our files there. They would count again once we have written the recovery points.
+	if clean || others {
+		outdated := journals
+		if clean {
+			outdated = append(outdated, progressName)
+		}
+		for _, name := range outdated {
 			if err := removeIfExists(fsys, filepath.Join(d.path, name)); err != nil {
 				return err
 			}
@@ -161,7 +166,6 @@ func (r *dirLoad) prepare() error {
 		}
 	}
 	if others {
-		r.journal = nil
 		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
 	}
 	r.gapsBelow = takeGaps(r.recoveryPoints)

@@ -11,8 +11,9 @@ import (
 // After a kill another program can go on with the logs, as Apache Kafka does when somebody goes back to it. It leaves our own
 // files alone. What they say of the logs is out of date then.
 func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
-	for _, clean := range []bool{false, true} {
-		t.Run(fmt.Sprintf("clean=%v", clean), func(t *testing.T) {
+	for _, tt := range []struct{ clean, broken bool }{{}, {clean: true}, {broken: true}} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
+			clean := tt.clean
 			dir := t.TempDir()
 			open := func(boot string) (*Manager, *Log) {
 				m := testManager(t, dir, func(o *ManagerOptions) { o.BootID = boot })
@@ -76,6 +77,15 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			}
 			if clean {
 				m, _ = open("boot-1")
+				kill(m)
+			}
+			if tt.broken { // a log that cannot be loaded keeps the journal from being emptied
+				if err := os.MkdirAll(filepath.Join(dir, "broken-0", segmentName(0, logSuffix)), 0o755); err != nil {
+					t.Fatal(err)
+				}
+				m, _ = open("boot-1")
+				m.RunProgress()
+				m.RunCheckpoint()
 				kill(m)
 			}
 			if _, l = open("boot-1"); epochsOf(l) != want || l.LogEndOffset() != end {
