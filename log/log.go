@@ -109,7 +109,7 @@ type Log struct {
 
 	// Odd while the log end offset and the active segment's size change together.
 	endVersion        atomic.Uint32
-	truncations       atomic.Uint32 // incremented whenever readable data is truncated
+	truncations       atomic.Uint32 // incremented before and after readable data is truncated
 	truncating        atomic.Bool   // a truncation is in progress: write no progress note
 	producersSeen     atomic.Bool   // a producer id has been appended, or was known at the start
 	namesChanged      atomic.Bool   // files were removed that a power cut must not bring back

@@ -110,6 +110,7 @@ func (l *Log) truncateLocked(offset int64) error {
 	cut.kept.size.Store(cut.size)
 	l.logEndOffset.Store(offset)
 	l.endVersion.Add(1)
+	l.truncations.Add(1) // again, for a sync that has read the new number and the old end
 	return l.finishLocked("truncate", cut.finish)
 }
 
@@ -393,11 +394,11 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := l.fs().SyncDir(l.Dir()); err != nil {
 			return err
 		}
-		l.truncations.Add(1)
 		l.endVersion.Add(1)
 		l.segments.Store(&segmentList{s})
 		l.logEndOffset.Store(offset)
 		l.endVersion.Add(1)
+		l.truncations.Add(1) // after the end has changed, because a sync reads this number first
 		l.logStartOffset.Store(offset)
 		l.missing = 0
 		l.gapsBelow.Store(0)

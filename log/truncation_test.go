@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"runtime"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -179,4 +181,44 @@ func TestWriterIsAnsweredWhenATruncationHasToWait(t *testing.T) {
 			t.Errorf("the log ends at %d: %v", l.LogEndOffset(), l.Err())
 		}
 	})
+}
+
+// A sync reads the number of truncations and then the log end offset, without the lock. If the number is the same when
+// it has finished, it takes that offset for durable. So the number must change after the end has been lowered.
+func TestSyncThatSawTheOldEndNoticesTheTruncation(t *testing.T) {
+	l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS = newFaultyFS() }), nil)
+	batch := testBatch(t, 1, 10, 1)
+	for round := range 200 {
+		mustAppend(t, l, batch)
+		type view struct {
+			truncations uint32
+			end         int64
+		}
+		var done atomic.Bool
+		started, last := make(chan struct{}), make(chan view)
+		go func() {
+			seen := view{l.truncations.Load(), 1}
+			close(started)
+			for spins := 1; !done.Load(); spins++ {
+				if now := (view{l.truncations.Load(), l.logEndOffset.Load()}); now.end == 1 {
+					seen = now
+				}
+				if spins%10_000 == 0 {
+					runtime.Gosched()
+				}
+			}
+			last <- seen
+		}()
+		<-started
+		var err error
+		if round%2 == 0 {
+			_, err = truncateTo(l, 0)
+		} else {
+			err = truncateFullyAndStartAt(l, 0)
+		}
+		done.Store(true)
+		if seen := <-last; err != nil || seen.truncations == l.truncations.Load() {
+			t.Fatalf("round %d: a sync would take offset %d for durable, and the log ends at %d; %v", round, seen.end, l.LogEndOffset(), err)
+		}
+	}
 }
