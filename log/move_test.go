@@ -165,3 +165,19 @@ func TestMoveAfterKillKeepsAcknowledgedRecordsDurable(t *testing.T) {
 		t.Errorf("the old log is deleted, and %d of %d acknowledged bytes are synced in the new one", len(inode.durable), len(inode.data))
 	}
 }
+
+// The future log takes over the log start offset before it takes the place of the current one.
+func TestDeletionOfRecordsDuringSwapIsNotLost(t *testing.T) {
+	dirs := []string{t.TempDir(), t.TempDir()}
+	m := testManager(t, "", func(o *ManagerOptions) { o.Dirs = dirs })
+	l := testLog(t, m, nil)
+	mustAppend(t, l, testBatch(t, 3, 10, 1))
+	future := copyAll(t, m, dirs[1])
+	var deletion error
+	if _, err := m.SwapFuture(testPartition, func(*Log) { _, deletion = l.DeleteRecordsTo(2) }); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(deletion, protocol.ErrNotLeaderOrFollower) && future.LogStartOffset() != 2 {
+		t.Errorf("the deletion returned %v, and the log begins at %d", deletion, future.LogStartOffset())
+	}
+}

@@ -411,10 +411,13 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 
 // DeleteRecordsTo raises the log start offset to offset, or to the high watermark if
 // offset is -1, and removes the segments wholly below it in the background. It returns
-// the log start offset.
+// the log start offset. While another log is replacing this one, the error is [ErrStaleLeaderEpoch].
 func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.successor != nil { // it may have taken over the log start offset already
+		return l.logStartOffset.Load(), ErrStaleLeaderEpoch
+	}
 	highWatermark := l.highWatermark.Load()
 	if offset == -1 {
 		offset = highWatermark
