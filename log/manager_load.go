@@ -215,7 +215,11 @@ func (r *dirLoad) loadOne(name string) {
 		}
 		return
 	case suffix == straySuffix:
-		m.opts.Logger.Warn("Stray partition directory is left alone", "dir", d.path, "name", name)
+		if path := filepath.Join(d.path, name); holdsNoData(m.opts.FS, path) && m.opts.FS.RemoveAll(path) == nil {
+			m.opts.Logger.Info("Removed a stray partition directory without records", "dir", d.path, "name", name)
+		} else {
+			m.opts.Logger.Warn("Stray partition directory is left alone", "dir", d.path, "name", name)
+		}
 		return
 	case suffix == deleteSuffix:
 		l := m.newLog(tp, &location{dir: d, name: name})
@@ -256,6 +260,19 @@ func (r *dirLoad) loadOne(name string) {
 		m.opts.Logger.Info("Recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LogStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
 	m.addLoaded(l)
+}
+
+// holdsNoData reports whether the directory of a log has only its topic id, its leader epochs and empty files. A power
+// cut soon after the creation of a topic leaves such a directory.
+func holdsNoData(fsys FS, dir string) bool {
+	files, err := fsys.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(files, func(f fs.DirEntry) bool {
+		info, err := f.Info()
+		if err != nil || !info.Mode().IsRegular() {
+			return true
+		}
+		return info.Size() > 0 && f.Name() != PartitionMetadataName && f.Name() != LeaderEpochCheckpointName
+	})
 }
 
 // gapsBelowOf returns the offset below which gaps between the log's segments are not losses. If the checkpoint does not

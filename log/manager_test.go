@@ -172,6 +172,7 @@ func TestADeletedTopicLeavesNothingToItsSuccessor(t *testing.T) {
 	}
 	kill(m)
 	os.Mkdir(filepath.Join(dir, "x-3.0123456789abcdef0123456789abcdef-stray"), 0o755)
+	os.WriteFile(filepath.Join(dir, "x-3.0123456789abcdef0123456789abcdef-stray", segmentName(0, logSuffix)), []byte{1}, 0o644)
 	os.Mkdir(filepath.Join(dir, "lost+found"), 0o755)
 	m = testManager(t, dir, func(o *ManagerOptions) { o.Now = clock.Now })
 	next = m.Get(testPartition)
