@@ -195,6 +195,12 @@ func (l *Log) completeFilesLocked(sync bool) error {
 	if err := l.producers.TakeSnapshot(sync); err != nil {
 		return err
 	}
+	// A start that finds no snapshot after a clean shutdown does not look for open transactions.
+	if _, open := l.producers.FirstUnstableOffset(); open && sync {
+		if err := l.fs().SyncDir(l.Dir()); err != nil {
+			return err
+		}
+	}
 	return l.removeStraySnapshots(l.producers, *l.segments.Load())
 }
 

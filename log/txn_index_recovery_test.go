@@ -262,3 +262,18 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 		}
 	}
 }
+
+// A start after a clean shutdown takes a log without a producer snapshot for one without transactions.
+func TestTransactionStaysOpenAfterShutdownAndPowerCut(t *testing.T) {
+	fsys := newFaultyFS()
+	m := testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
+	l := testLog(t, m, nil)
+	mustAppend(t, l, transactionalBatch(t, 0, 1, 0))
+	if err := errors.Join(l.Flush(), m.Close(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	m = testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys.cutPower(rand.New(rand.NewPCG(1, 1))), "boot-2" })
+	if l = m.Get(testPartition); l.HighWatermark() != 1 || l.LastStableOffset() != 0 {
+		t.Errorf("the high watermark is %d, the last stable offset %d", l.HighWatermark(), l.LastStableOffset())
+	}
+}
