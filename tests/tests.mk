@@ -6,7 +6,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(GOFLAGS))
 race: export CGO_ENABLED := 1
 
-.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short robustness robustness-short interop interop-short interop-apache bench bench-image bench-cluster bench-zookeeper bench-short bench-test-broker crash crash-short kafkadisk
+.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short robustness robustness-short interop interop-short interop-apache bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker crash crash-short kafkadisk
 
 CONFORMANCE_FLAGS ?=
 INTEROP_FLAGS ?=
@@ -46,6 +46,13 @@ bench-image: image ## the container image's size, and its start beside Apache Ka
 
 bench-cluster: ## three brokers of ours beside three of Apache Kafka's: replication, failover, an idle cluster
 	go run ./tests/bench -cluster -brokers apache-3.9.2,barnabas -rounds 2 $(BENCH_FLAGS)
+
+bench-grow: ## a fourth broker gets its share under load, at full speed and with --rate 50MB: its bytes, and what producers notice
+	go run ./tests/bench -cluster -only grow -brokers barnabas -fill 1 $(BENCH_FLAGS)
+	go run ./tests/bench -cluster -only grow -brokers barnabas -fill 1 -rate 50MB $(BENCH_FLAGS)
+
+bench-refill: ## one of three brokers with 3 GB is emptied under load: the time until it is in sync, beside Apache Kafka and a plain copy
+	go run ./tests/bench -cluster -only refill -brokers apache-3.9.2,barnabas -fill 3 $(BENCH_FLAGS)
 
 bench-zookeeper: ## the controller of three brokers on ZooKeeper with 5,000 partitions, ours beside Apache Kafka's
 	go run ./tests/bench -cluster -zookeeper -brokers apache-3.9.2-zk,barnabas -partitions 5000 -rounds 3 $(BENCH_FLAGS)

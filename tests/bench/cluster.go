@@ -37,6 +37,9 @@ type clusterBench struct {
 	idle    int // partitions of the idle cluster, and of the scenarios on ZooKeeper
 	table   *table
 
+	fillBytes int64  // on each broker, in changeScenarios; 0 in the others, whose partitions keep only retentionBytes
+	rate      string // --rate of `barnabas cluster balance`; "" for none
+
 	onZooKeeper bool // the metadata is there
 	zookeeper   *peers.ZooKeeper
 
@@ -90,15 +93,7 @@ func (b *clusterBench) open(ctx context.Context) error {
 				config["barnabas.admin.listener"] = ""
 			}
 		}
-		config["offsets.topic.replication.factor"] = strconv.Itoa(clusterSize)
-		config["log.segment.bytes"] = strconv.Itoa(segmentBytes)
-		config["log.retention.bytes"] = strconv.Itoa(retentionBytes)
-		config["log.retention.check.interval.ms"] = strconv.FormatInt(retentionCheck.Milliseconds(), 10)
-		config["log.segment.delete.delay.ms"] = strconv.FormatInt(deleteDelay.Milliseconds(), 10)
-		config["auto.leader.rebalance.enable"] = "false"
-		config["broker.session.timeout.ms"] = strconv.FormatInt(sessionTimeout.Milliseconds(), 10)
-		options := peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", i+1)), Port: ports[i], Config: config}
-		wg.Go(func() { b.brokers[i], errs[i] = b.cache.StartBroker(b.kind, options) })
+		wg.Go(func() { b.brokers[i], errs[i] = b.start(i+1, ports[i], config) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -112,6 +107,20 @@ func (b *clusterBench) open(ctx context.Context) error {
 		m, err := b.admin.ListBrokers(ctx)
 		return err == nil && len(m) == clusterSize
 	})
+}
+
+// start starts a broker, with the settings that all have added to config.
+func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Broker, error) {
+	config["offsets.topic.replication.factor"] = strconv.Itoa(clusterSize)
+	config["log.segment.bytes"] = strconv.Itoa(segmentBytes)
+	config["log.retention.check.interval.ms"] = strconv.FormatInt(retentionCheck.Milliseconds(), 10)
+	config["log.segment.delete.delay.ms"] = strconv.FormatInt(deleteDelay.Milliseconds(), 10)
+	config["auto.leader.rebalance.enable"] = "false"
+	config["broker.session.timeout.ms"] = strconv.FormatInt(sessionTimeout.Milliseconds(), 10)
+	if b.fillBytes == 0 {
+		config["log.retention.bytes"] = strconv.Itoa(retentionBytes)
+	}
+	return b.cache.StartBroker(b.kind, peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", id)), Port: port, Config: config})
 }
 
 func (b *clusterBench) client(options ...kgo.Opt) (*kgo.Client, error) {
@@ -132,7 +141,7 @@ func (b *clusterBench) close() {
 	}
 	var wg sync.WaitGroup
 	for _, broker := range b.brokers {
-		if broker != nil {
+		if broker != nil && broker.Process != nil {
 			wg.Go(func() { broker.Kill(); broker.Close() })
 		}
 	}
@@ -402,6 +411,8 @@ type clusterOptions struct {
 	warm, measure time.Duration
 	idle          int
 	zookeeper     bool // the metadata is there, for scenarios of their own
+	fillBytes     int64
+	rate          string
 }
 
 // runClusters measures clusters of each kind, one after the other.
@@ -412,33 +423,47 @@ func runClusters(cache *peers.Cache, o clusterOptions, t *table) {
 			slices.Reverse(kinds)
 		}
 		for _, kind := range kinds {
-			b := &clusterBench{cache: cache, kind: peers.Kind(kind), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
-				warm: o.warm, measure: o.measure, led: 1000, idle: o.idle, onZooKeeper: o.zookeeper, table: t}
-			if !b.kind.IsApache() {
-				b.warm /= 5
+			// run runs scenarios on a new cluster.
+			run := func(scenarios []clusterScenario, fillBytes int64) {
+				scenarios = slices.DeleteFunc(slices.Clone(scenarios), func(s clusterScenario) bool {
+					return o.only != nil && !slices.Contains(o.only, s.name) || isFloor(peers.Kind(kind)) && s.name != "produce"
+				})
+				if len(scenarios) == 0 {
+					return
+				}
+				b := &clusterBench{cache: cache, kind: peers.Kind(kind), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
+					warm: o.warm, measure: o.measure, led: 1000, idle: o.idle, onZooKeeper: o.zookeeper, table: t, fillBytes: fillBytes, rate: o.rate}
+				if !b.kind.IsApache() {
+					b.warm /= 5
+				}
+				fmt.Fprintf(os.Stderr, "round %d: three brokers of %s\n", round+1, kind)
+				b.run(context.Background(), scenarios)
 			}
-			fmt.Fprintf(os.Stderr, "round %d: three brokers of %s\n", round+1, kind)
-			ctx, chosen := context.Background(), clusterScenarios
 			if o.zookeeper {
-				chosen = zooKeeperScenarios
-			}
-			if err := b.open(ctx); err != nil {
-				t.fail(kind, "start", err)
-				b.close()
+				run(zooKeeperScenarios, 0)
 				continue
 			}
-			for _, s := range chosen {
-				if o.only != nil && !slices.Contains(o.only, s.name) || isFloor(b.kind) && s.name != "produce" {
-					continue
-				}
-				start := time.Now()
-				if err := s.run(ctx, b); err != nil {
-					t.fail(kind, s.name, err)
-				}
-				fmt.Fprintf(os.Stderr, "  %-16s %5.1f s\n", s.name, time.Since(start).Seconds())
+			run(clusterScenarios, 0)
+			for i := 0; o.only != nil && i < len(changeScenarios); i++ {
+				run(changeScenarios[i:i+1], o.fillBytes)
 			}
-			b.close()
-			os.RemoveAll(b.dir)
 		}
+	}
+}
+
+// run starts the cluster, runs scenarios on it, and removes it.
+func (b *clusterBench) run(ctx context.Context, scenarios []clusterScenario) {
+	defer os.RemoveAll(b.dir)
+	defer b.close()
+	if err := b.open(ctx); err != nil {
+		b.table.fail(string(b.kind), "start", err)
+		return
+	}
+	for _, s := range scenarios {
+		start := time.Now()
+		if err := s.run(ctx, b); err != nil {
+			b.table.fail(string(b.kind), s.name, err)
+		}
+		fmt.Fprintf(os.Stderr, "  %-16s %5.1f s\n", s.name, time.Since(start).Seconds())
 	}
 }

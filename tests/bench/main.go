@@ -6,6 +6,7 @@
 //	go run ./tests/bench -rounds 3 -fill 10     three rounds each, 10 GB for the kill -9 restart
 //	go run ./tests/bench -only idle,produce-16k some scenarios
 //	go run ./tests/bench -cluster               three brokers of each, topics with three replicas
+//	go run ./tests/bench -cluster -only refill -fill 3   one of three brokers with 3 GB is emptied
 //	go run ./tests/bench -other ../old/bin/barnabas -brokers barnabas,barnabas-other   two trees
 //
 // The machine's own noise is large: only figures of one run can be compared. With more
@@ -17,6 +18,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -43,7 +45,8 @@ func run() error {
 		measure    = flag.Duration("measure", 5*time.Second, "how long each load is measured")
 		partitions = flag.Int("partitions", 10_000, "partitions of the scenario with many")
 		apacheMany = flag.Int("apache-partitions", 0, "the same for Apache's brokers, if it is less: they refuse 10,000 in one request")
-		fill       = flag.Float64("fill", 1, "GB on disk when the broker is killed")
+		fill       = flag.Float64("fill", 1, "GB on disk when the broker is killed; with -cluster: on each broker in the scenarios grow and refill")
+		rate       = flag.String("rate", "", "in the scenario grow: --rate of barnabas cluster balance, such as 50MB; Apache's brokers have no such limit")
 		other      = flag.String("other", "", "program of another Barnabas, which -brokers calls barnabas-other")
 		image      = flag.String("image", "", "archive that make image has written: the scenario start runs Barnabas in a container of it, as root")
 		only       = flag.String("only", "", "scenarios to run, parted by commas; all by default")
@@ -57,12 +60,18 @@ func run() error {
 	if *other == "" && strings.Contains(*brokers, string(otherBarnabas)) {
 		return fmt.Errorf("%s needs -other", otherBarnabas)
 	}
+	if *fill < 0.001 {
+		return errors.New("-fill is 0.001 at least")
+	}
 	if *list {
 		for _, s := range scenarios {
 			fmt.Printf("%-16s %s\n", s.name, s.about)
 		}
 		for _, s := range clusterScenarios {
 			fmt.Printf("%-16s %s (-cluster)\n", s.name, s.about)
+		}
+		for _, s := range changeScenarios {
+			fmt.Printf("%-16s %s (-cluster -only %[1]s)\n", s.name, s.about)
 		}
 		for _, s := range zooKeeperScenarios {
 			fmt.Printf("%-16s %s (-cluster -zookeeper)\n", s.name, s.about)
@@ -89,7 +98,7 @@ func run() error {
 		if *zookeeper {
 			kinds = slices.DeleteFunc(kinds, func(kind string) bool { return isFloor(peers.Kind(kind)) })
 		}
-		runClusters(cache, clusterOptions{*dir, kinds, wanted, *rounds, *warm, *measure, *partitions, *zookeeper}, &t)
+		runClusters(cache, clusterOptions{*dir, kinds, wanted, *rounds, *warm, *measure, *partitions, *zookeeper, int64(*fill * 1e9), *rate}, &t)
 		t.print(os.Stdout)
 		return nil
 	}
