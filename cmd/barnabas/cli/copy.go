@@ -120,7 +120,7 @@ func (c *copying) run(patterns []string) error {
 		return err
 	}
 	for _, name := range names { // check all topics before writing anything
-		if err := c.mayWrite(ctx, all.Topics[name], there.Topics[name]); err != nil {
+		if err := c.mayWrite(ctx, there.Topics[name], len(all.Topics[name].Partitions), "copy", "Delete it there, or add to it with --append."); err != nil {
 			return err
 		}
 	}
@@ -176,24 +176,26 @@ func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 	return names, nil
 }
 
-// mayWrite returns an error if the topic cannot be copied to the target cluster.
-func (c *copying) mayWrite(ctx context.Context, t, there kadm.TopicDetail) error {
+// mayWrite returns an error if a topic of the target cannot take the records of one with so many partitions. there is
+// empty if the target has no such topic. The error names the command, and gives advice if the topic has records.
+func (c *copying) mayWrite(ctx context.Context, there kadm.TopicDetail, partitions int, command, advice string) error {
 	if there.Topic == "" {
 		return nil
 	}
-	if len(there.Partitions) != len(t.Partitions) {
-		return &failure{what: "cannot copy " + t.Topic, why: fmt.Sprintf("it has %s, and %d where the copy is to be", count(len(t.Partitions), "partition"), len(there.Partitions))}
+	what := "cannot " + command + " " + there.Topic
+	if len(there.Partitions) != partitions {
+		return &failure{what: what, why: fmt.Sprintf("it has %s, and %d in the target cluster", count(partitions, "partition"), len(there.Partitions))}
 	}
-	ends, err := c.target.offsetsAt(ctx, "latest", []string{t.Topic})
+	ends, err := c.target.offsetsAt(ctx, "latest", []string{there.Topic})
 	if err != nil {
 		return err
 	}
-	for _, end := range ends[t.Topic] {
+	for _, end := range sortedOffsets(ends) {
 		if end.Err != nil {
-			return failed(end.Err, "cannot look at %s-%d in the target", t.Topic, end.Partition)
+			return failed(end.Err, "cannot look at %s-%d in the target cluster", there.Topic, end.Partition)
 		}
 		if end.Offset > 0 && !c.appendTo {
-			return &failure{what: "cannot copy " + t.Topic, why: "the target has records in it already", do: "Delete it there, or add to it with --append."}
+			return &failure{what: what, why: "records have been written to it in the target cluster", do: advice}
 		}
 	}
 	return nil

@@ -81,7 +81,7 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 			t.Errorf("the offsets of the group lack %q:\n%s", want, lag)
 		}
 	}
-	run(1, "has records in it already", "copy", "orders-eu", from, to)
+	run(1, "records have been written to it", "copy", "orders-eu", from, to)
 	run(1, "no record had value.emial", "copy", "orders-eu", from, to, "--append", "--mask", "value.emial")
 	run(0, "", "produce", "orders-us", "no JSON", from)
 	run(1, "cannot be masked in it", "copy", "orders-us", from, to, "--mask", "value.email")

@@ -153,20 +153,8 @@ func (r *restoring) check(ctx context.Context, t *savedTopic) error {
 	if t.File == "" {
 		return nil
 	}
-	if there := r.there[t.Name]; there.Topic != "" {
-		if len(there.Partitions) != int(t.Partitions) {
-			return &failure{what: "cannot restore " + t.Name, why: fmt.Sprintf("it has %s in the backup, and %d in the cluster", count(int(t.Partitions), "partition"), len(there.Partitions))}
-		}
-		ends, err := r.target.offsetsAt(ctx, "latest", []string{t.Name})
-		if err == nil {
-			err = failed(ends.Error(), "cannot look at %s", t.Name)
-		}
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(sortedOffsets(ends), func(end kadm.ListedOffset) bool { return end.Offset > 0 }) {
-			return &failure{what: "cannot restore " + t.Name, why: "records have been written to it", do: "Delete the topic first, or name the other topics."}
-		}
+	if err := r.mayWrite(ctx, r.there[t.Name], int(t.Partitions), "restore", "Delete the topic first, or name the other topics."); err != nil {
+		return err
 	}
 	if len(t.Offsets) == 0 {
 		return nil
