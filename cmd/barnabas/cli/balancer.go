@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -82,22 +83,32 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 		return false, errors.New("it is not known which brokers are drained: the broker's user needs DescribeConfigs on the cluster")
 	}
 	gone := b.plan.noteAway(s, now, replaceAfter)
-	if slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return s.isCopying(&p) }) {
-		return true, nil
-	}
-	if len(gone) == 0 && !b.plan.wantsBalance(s, now) {
-		return false, nil
+	copying := slices.IndexFunc(s.Partitions, func(p clusterPartition) bool { return s.isCopying(&p) })
+	moves, why := s.replacements(gone), "Copying replicas of brokers that are gone to the others"
+	if len(moves) == 0 {
+		b.plan.heldSince = time.Time{}
+		if copying >= 0 || len(gone) > 0 || !b.plan.wantsBalance(s, now) {
+			return copying >= 0, nil
+		}
 	}
 	replicas, room, err := a.sizesByBroker(ctx)
 	if err != nil {
 		return false, err
 	}
 	s.setSizes(largestReplicas(replicas))
-	moves, why := s.replacements(gone), "Copying replicas of brokers that are gone to the others"
 	if len(gone) == 0 {
 		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
 	}
 	next := s.nextMoves(moves, room)
+	if len(next) == 0 && copying >= 0 {
+		if p := &s.Partitions[copying]; b.plan.noteHeld(now) {
+			b.Logger.Warn("Brokers that are gone are not replaced yet, because reassignments have not ended", "gone", numbers(gone), "waiting", len(moves),
+				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
+					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", reassignmentRateKey, p.Topic, p.Partition))
+		}
+		return true, nil
+	}
+	b.plan.heldSince = time.Time{}
 	if len(next) == 0 {
 		if b.plan.moves = nil; len(moves) > 0 {
 			return false, errors.New("the brokers that are to get replicas have too little room, or a broker does not report its disks")

@@ -11,11 +11,14 @@ const (
 	// In one step a broker gets stepPartitions partitions at most, and no further one once it has stepBytes.
 	stepPartitions = 20
 	stepBytes      = 1 << 30
+	// heldInterval is the time between two warnings that reassignments keep brokers from being replaced.
+	heldInterval = 10 * time.Minute
 )
 
 // autoPlan decides what a [Balancer] moves. It does no I/O.
 type autoPlan struct {
 	awaySince map[int32]time.Time // of brokers that have replicas and do not serve
+	heldSince time.Time           // since when replacements wait for reassignments without a warning; zero if none wait
 
 	// The moves of the last plan that may still be due. A plan is carried out to its end: it exchanges partitions in
 	// pairs, and a new plan after half of a pair could move that half back.
@@ -41,6 +44,15 @@ func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Du
 	}
 	p.awaySince = away
 	return gone
+}
+
+// noteHeld notes that replacements wait for reassignments, and reports whether it is time to warn.
+func (p *autoPlan) noteHeld(now time.Time) (warn bool) {
+	warn = !p.heldSince.IsZero() && now.Sub(p.heldSince) >= heldInterval
+	if warn || p.heldSince.IsZero() {
+		p.heldSince = now
+	}
+	return warn
 }
 
 // isCopying reports whether a partition is being reassigned, and can get on. A reassignment that waits for a broker
@@ -101,16 +113,22 @@ func (s *clusterState) replacements(gone []int32) []replicaMove {
 // nextMoves chooses the moves of one step. room has the free bytes of each data directory. The fullest one counts, because a
 // broker chooses the directory of a replica without knowing its size. No broker gets more than half of that, nor anything
 // that leaves less than a fifth of its space free. Nothing is copied from or to a broker that has not told its sizes.
+// Copies that are under way count as part of the step, and their partitions are not moved.
 func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
 	partitions, bytes, held := map[int32]int{}, map[int32]int64{}, map[int32]int64{}
 	for _, t := range s.Partitions {
 		for _, id := range t.Replicas {
-			held[id] += t.Size
+			if s.isCopying(&t) && !slices.Contains(t.ISR, id) {
+				partitions[id]++
+				bytes[id] += t.Size
+			} else {
+				held[id] += t.Size
+			}
 		}
 	}
 	for _, m := range moves {
 		t, _ := s.find(m.Topic, m.Partition)
-		if slices.ContainsFunc(m.added(), func(id int32) bool {
+		if s.isCopying(t) || slices.ContainsFunc(m.added(), func(id int32) bool {
 			if len(room[id]) == 0 || len(room[t.Leader]) == 0 || partitions[id] >= stepPartitions || bytes[id] >= stepBytes {
 				return true
 			}

@@ -61,6 +61,20 @@ func TestCopyCountsThoughAnotherReplicaIsAway(t *testing.T) {
 	}
 }
 
+func TestCopiesUnderWayCountInAStep(t *testing.T) {
+	s := &clusterState{Brokers: []clusterBroker{{ID: 1, Live: true}, {ID: 2, Live: true}, {ID: 3, Live: true}}, index: map[partitionName]int{}}
+	var moves []replicaMove
+	for i, to := range []int32{3, 2, 3} {
+		s.index[partitionName{"orders", int32(i)}] = i
+		s.Partitions = append(s.Partitions, clusterPartition{Topic: "orders", Partition: int32(i), Leader: 1, Replicas: []int32{1}, ISR: []int32{1}, Size: stepBytes})
+		moves = append(moves, replicaMove{Topic: "orders", Partition: int32(i), From: []int32{1}, To: []int32{to}})
+	}
+	s.Partitions[0].Moving, s.Partitions[0].Replicas = true, []int32{2}
+	if next := s.nextMoves(moves, map[int32][]int64{1: {0}, 2: {1 << 40}, 3: {1 << 40}}); len(next) != 1 || next[0].Partition != 2 {
+		t.Errorf("while partition 0 is copied to broker 2, the step is %+v", next)
+	}
+}
+
 // endingMove is a cluster in which a move from broker 1 to 2 ends right after the first request for metadata.
 type endingMove struct{ ended bool }
 

@@ -67,6 +67,49 @@ func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
 	settle(3, 4, 1)
 }
 
+func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 4, "replica.fetch.max.bytes=1000")
+	o := newOperator(t, brokers[:3])
+	for _, topic := range []string{"stuck", "other"} {
+		o.run(0, "topic", "create", topic, "-r", "1", "-p", "1")
+		o.run(0, "cluster", "reassign", topic, "--assignment", "1:4", "--execute", "--wait", "1m")
+	}
+	for range 10 {
+		o.run(0, "produce", "stuck", strings.Repeat("x", 2000))
+	}
+	o.run(0, "config", "set", "cluster", "barnabas.reassignment.bytes.per.second=1", "barnabas.balance=auto")
+	brokertest.AwaitMetadata(t, brokers...)
+	o.run(0, "cluster", "reassign", "stuck", "--assignment", "1:4:2", "--execute")
+	brokers[3].Stop()
+
+	var log strings.Builder
+	balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+		Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	now := time.Now()
+	stepUntil := func(what string, done func() bool) {
+		t.Helper()
+		for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s has not happened; the log:\n%s", what, &log)
+			}
+			now = now.Add(time.Hour)
+			balancer.Step(t.Context(), now)
+		}
+	}
+	replaced := func(topic string) func() bool {
+		return func() bool {
+			return !slices.Contains(brokers[0].Store().Image().Topic(topic).Partitions[0].Replicas, 4)
+		}
+	}
+	stepUntil("the replacement in the other topic", replaced("other"))
+	stepUntil("the warning", func() bool {
+		return strings.Contains(log.String(), "`barnabas cluster reassign stuck:0 --cancel --execute`")
+	})
+	o.run(0, "cluster", "reassign", "stuck:0", "--cancel", "--execute")
+	o.run(0, "config", "set", "cluster", "barnabas.reassignment.bytes.per.second=0")
+	stepUntil("the replacement in the stuck topic", replaced("stuck"))
+}
+
 func TestRateLimitsReassignments(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 2, "replica.fetch.max.bytes=1000")
 	o := newOperator(t, brokers)
