@@ -97,6 +97,11 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	}
 	s.setSizes(largestReplicas(replicas))
 	if len(gone) == 0 {
+		if b.plan.needsPlan(s) {
+			if err := a.setLoads(ctx, s, now); err != nil {
+				b.Logger.Info("The load of partitions is not known, so the plan leaves it out", "err", err)
+			}
+		}
 		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
 	}
 	next := s.nextMoves(moves, room)

@@ -81,13 +81,18 @@ func (p *autoPlan) wantsBalance(s *clusterState, now time.Time) bool {
 	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, s.receivers())
 }
 
-// balance returns the moves that are still due. It makes a new plan if there is none for these brokers.
+// needsPlan reports whether there is no plan for these brokers.
+func (p *autoPlan) needsPlan(s *clusterState) bool {
+	return len(p.moves) == 0 || !slices.Equal(p.brokers, s.receivers())
+}
+
+// balance returns the moves that are still due. It makes a new plan if it needs one.
 func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
-	if receivers := s.receivers(); len(p.moves) == 0 || !slices.Equal(p.brokers, receivers) {
+	if p.needsPlan(s) {
 		plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
 		plan.balanceReplicas()
 		plan.balanceLeaders()
-		p.moves, p.made, p.brokers = plan.moves(), now, receivers
+		p.moves, p.made, p.brokers = plan.moves(), now, s.receivers()
 	}
 	// A partition with other replicas than before has been moved, by this plan or by an operator.
 	p.moves = slices.DeleteFunc(p.moves, func(m replicaMove) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
@@ -108,6 +109,32 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	o.run(0, "cluster", "reassign", "stuck:0", "--cancel", "--execute")
 	o.run(0, "config", "set", "cluster", "barnabas.reassignment.bytes.per.second=0")
 	stepUntil("the replacement in the stuck topic", replaced("stuck"))
+}
+
+func TestLoadIsWhatWasWrittenInTheLastHour(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 2)
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "-r", "1", "-p", "2")
+	o.run(0, "cluster", "reassign", "orders", "--assignment", "1,2", "--execute", "--wait", "1m")
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address()), kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	write := func(partition int32, age time.Duration, records int) {
+		for range records {
+			if err := client.ProduceSync(t.Context(), &kgo.Record{Partition: partition, Value: []byte("a"), Timestamp: time.Now().Add(-age)}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	write(0, 2*time.Hour, 10)
+	if out := o.run(0, "cluster", "balance"); strings.Contains(out, "load") {
+		t.Errorf("with old records alone:\n%s", out)
+	}
+	write(0, 0, 1)
+	write(1, 0, 3)
+	o.expect("the busiest broker is the preferred leader of 75 % of it", o.run(0, "cluster", "balance"))
 }
 
 func TestRateLimitsReassignments(t *testing.T) {

@@ -56,6 +56,8 @@ type replicaTask struct {
 	drains []int32
 	// The returns field is true if all drained brokers are to get replicas again.
 	returns bool
+	// byLoad is true if plan needs the loads of partitions.
+	byLoad bool
 }
 
 // run shows the moves that a task needs and, with --execute, makes them.
@@ -77,8 +79,16 @@ func (m *mover) run(e *env, task replicaTask) error {
 		if err != nil {
 			return err
 		}
-		s.setSizes(sizes)
-		if moves, err = task.plan(s); err != nil {
+		plan := func() ([]replicaMove, error) {
+			s.setSizes(sizes)
+			if task.byLoad {
+				if err := a.setLoads(ctx, s, time.Now()); err != nil {
+					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan leaves it out:", printable(err.Error()))
+				}
+			}
+			return task.plan(s)
+		}
+		if moves, err = plan(); err != nil {
 			return err
 		}
 		if !s.DrainedKnown {
@@ -103,8 +113,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 				if s, err = a.state(ctx); err != nil {
 					return err
 				}
-				s.setSizes(sizes)
-				if moves, err = task.plan(s); err != nil {
+				if moves, err = plan(); err != nil {
 					return err
 				}
 			}

@@ -387,7 +387,7 @@ func clusterBalanceCommand() *command {
 	var leaders, drained bool
 	return &command{
 		name: "balance", summary: "Spread replicas and leaders evenly over the brokers, new ones too",
-		detail: "Without --execute it only shows what it would do. First each topic is spread evenly, then the bytes, then the number of replicas. No partition gets into fewer racks.",
+		detail: "Without --execute it only shows what it would do. First each topic is spread evenly, then the bytes, then the number of replicas, then the load: what producers have written in the last hour. No partition gets into fewer racks.",
 		flags: func(f *flagSet) {
 			f.bool(&leaders, "leaders", 0, "only the leaders: nothing is copied")
 			f.bool(&drained, "drained", 0, "drained brokers get their share again")
@@ -404,14 +404,19 @@ func clusterBalanceCommand() *command {
 						fmt.Fprintf(e.stderr, "drained, and left out without --drained: %s\n", numbers(excluded))
 					}
 					p := newReplicaPlan(s.Brokers, s.Partitions, excluded...)
+					before := p.ledLoad()
 					if !leaders {
 						p.balanceReplicas()
 					}
 					p.balanceLeaders()
+					if line := describeLoad(before, p.ledLoad()); line != "" {
+						fmt.Fprintln(e.stderr, line)
+					}
 					return p.moves(), nil
 				},
 				pending: func(p *clusterPartition) bool { return !leaders && p.Moving },
 				returns: drained,
+				byLoad:  true,
 			})
 		},
 	}

@@ -46,6 +46,7 @@ type clusterPartition struct {
 	Offline   bool    // its leader has no log for it; see findOffline
 	MinISR    int     // min.insync.replicas, or the number of replicas if that is less
 	Size      int64   // bytes of its largest replica; 0 before setSizes
+	Load      int64   // bytes written to it in the last loadWindow; 0 before setLoads
 }
 
 // clusterQuorum is the nodes that keep the metadata.

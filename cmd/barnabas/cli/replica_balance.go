@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// balancer moves replicas until brokers have even shares. It has three aims, one after the other, and a later one never undoes an
+// balancer moves replicas until brokers have even shares. It has four aims, one after the other, and a later one never undoes an
 // earlier one:
 //
 //  1. Each topic has about as many replicas on each broker, so that its load is spread.
 //  2. Brokers have about as many bytes, so that a new one takes its share of the data.
 //  3. Brokers have about as many replicas, whatever their sizes.
+//  4. Brokers have about as much load; see [loadBalancer].
 //
 // No move reduces the number of racks that a partition is in.
 type balancer struct {
@@ -63,6 +64,7 @@ func (p *replicaPlan) balanceReplicas() {
 	}
 	b.evenBytes()
 	b.evenCounts()
+	b.evenLoad()
 }
 
 // mayMove reports whether a replica may go from one broker to another.
@@ -251,7 +253,7 @@ func (b *balancer) evenCountsOnce(next map[[2]int32]int) bool {
 }
 
 // balanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any other, in
-// each topic and in total.
+// each topic and in total. Then it evens out the load that they lead.
 func (p *replicaPlan) balanceLeaders() {
 	preferred := map[string]map[int32]int{}
 	for i := range p.partitions {
@@ -282,4 +284,5 @@ func (p *replicaPlan) balanceLeaders() {
 			}
 		}
 	}
+	p.evenLedLoad(preferred)
 }

@@ -1,0 +1,214 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+const (
+	// The load of a partition is the bytes that producers have written to it in the last loadWindow.
+	loadWindow = time.Hour
+	// leastLoadSlack is the least difference of load between two brokers, in bytes, that is worth a move.
+	leastLoadSlack = 256 << 20
+)
+
+// setLoads estimates the loads of partitions from their sizes and the timestamps of their records. It needs no history, and
+// works on any broker. After an error no partition has a load, because one without an answer would pass for idle.
+func (a *admin) setLoads(ctx context.Context, s *clusterState, now time.Time) error {
+	var topics []string
+	for _, p := range s.Partitions {
+		if p.Size == 0 {
+			continue
+		}
+		if !s.isLive(p.Leader) {
+			return fmt.Errorf("%s-%d has no leader", p.Topic, p.Partition)
+		}
+		topics = append(topics, p.Topic)
+	}
+	if topics = slices.Compact(topics); len(topics) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*answerPatience)
+	defer cancel()
+	starts, startErr := a.ListStartOffsets(ctx, topics...)
+	recent, recentErr := a.ListOffsetsAfterMilli(ctx, now.Add(-loadWindow).UnixMilli(), topics...)
+	ends, endErr := a.ListEndOffsets(ctx, topics...)
+	if err := cmp.Or(startErr, recentErr, endErr); err != nil {
+		return err
+	}
+	loads := make([]int64, len(s.Partitions))
+	for i, p := range s.Partitions {
+		if p.Size == 0 {
+			continue
+		}
+		var offsets [3]int64
+		for n, listed := range []kadm.ListedOffsets{starts, recent, ends} {
+			o, known := listed.Lookup(p.Topic, p.Partition)
+			if !known || o.Err != nil {
+				return fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, cmp.Or(o.Err, errors.New("no answer")))
+			}
+			offsets[n] = o.Offset
+		}
+		if start, first, end := offsets[0], offsets[1], offsets[2]; start <= first && first < end {
+			loads[i] = int64(float64(p.Size) * float64(end-first) / float64(end-start))
+		}
+	}
+	for i := range s.Partitions {
+		s.Partitions[i].Load = loads[i]
+	}
+	return nil
+}
+
+// loadBalancer evens out the load of brokers. It does so only by exchanges: a busy broker gives another one a busy partition,
+// and gets a quieter one for it. So the numbers of partitions stay even, in total and in each topic. What is given is a replica
+// or the preferred leadership.
+type loadBalancer struct {
+	plan *replicaPlan
+	load map[int32]int64 // by broker
+
+	// Partitions are indexes into plan.partitions.
+	mayGive func(i int, from, to int32) bool
+	give    func(i int, from, to int32)
+	// count is how many partitions of the topic of i a broker has.
+	count func(i int, id int32) int
+	// allows reports whether from may give i and get j. It is nil if it always may.
+	allows func(i, j int, from, to int32) bool
+}
+
+// even makes exchanges until no two brokers differ by more than a fifth of the mean load, or until no exchange helps.
+func (b *loadBalancer) even() {
+	var brokers []int32
+	var mean int64
+	for _, broker := range b.plan.brokers {
+		brokers = append(brokers, broker.ID)
+		mean += b.load[broker.ID] / int64(len(b.plan.brokers))
+	}
+	slack := max(mean/5, leastLoadSlack)
+	var busy []int // only these can move enough load to be worth it
+	for i := range b.plan.partitions {
+		if b.plan.partitions[i].Load >= slack/4 {
+			busy = append(busy, i)
+		}
+	}
+	once := func() bool {
+		slices.SortFunc(brokers, func(x, y int32) int { return cmp.Or(cmp.Compare(b.load[x], b.load[y]), cmp.Compare(x, y)) })
+		for _, from := range slices.Backward(brokers) {
+			for _, to := range brokers {
+				if b.load[from]-b.load[to] > slack && b.exchange(busy, from, to, slack/4) {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	// Each exchange makes two brokers more even, so this would end by itself. The limit only bounds the time.
+	for n := 0; n < 20*len(brokers) && once(); n++ {
+	}
+}
+
+// exchange makes the exchange that brings two brokers closest to each other, if it takes at least leastGain bytes off
+// the higher of their loads.
+func (b *loadBalancer) exchange(busy []int, from, to int32, leastGain int64) bool {
+	partitions, difference := b.plan.partitions, b.load[from]-b.load[to]
+	busy = slices.DeleteFunc(slices.Clone(busy), func(i int) bool { return !b.mayGive(i, from, to) })
+	if len(busy) == 0 {
+		return false
+	}
+	given, taken, best := -1, -1, leastGain-1
+	for j := range partitions {
+		if !b.mayGive(j, to, from) {
+			continue
+		}
+		for _, i := range busy {
+			moved := partitions[i].Load - partitions[j].Load
+			gain := min(moved, difference-moved)
+			if gain <= best {
+				continue
+			}
+			topicsStayEven := partitions[i].Topic == partitions[j].Topic || b.count(i, from) > b.count(i, to) && b.count(j, to) > b.count(j, from)
+			if topicsStayEven && (b.allows == nil || b.allows(i, j, from, to)) {
+				given, taken, best = i, j, gain
+			}
+		}
+	}
+	if given < 0 {
+		return false
+	}
+	b.give(given, from, to)
+	b.give(taken, to, from)
+	moved := partitions[given].Load - partitions[taken].Load
+	b.load[from] -= moved
+	b.load[to] += moved
+	return true
+}
+
+// evenLoad exchanges replicas until brokers write about as much. The bytes of a broker stay within the slack, or get no
+// further from the mean.
+func (b *balancer) evenLoad() {
+	partitions := b.plan.partitions
+	load := map[int32]int64{}
+	for _, t := range partitions {
+		for _, id := range t.Replicas {
+			load[id] += t.Load
+		}
+	}
+	mayGet := func(id int32, bytes int64) bool {
+		return abs(b.bytes[id]+bytes-b.mean) <= max(b.slack, abs(b.bytes[id]-b.mean))
+	}
+	(&loadBalancer{plan: b.plan, load: load, mayGive: b.mayMove, give: b.move,
+		count: func(i int, id int32) int { return b.counts[b.topicOf[i]][id] },
+		allows: func(i, j int, from, to int32) bool {
+			moved := partitions[i].Size - partitions[j].Size
+			return mayGet(from, -moved) && mayGet(to, moved)
+		},
+	}).even()
+}
+
+// evenLedLoad exchanges preferred leaders until brokers lead about as much load. A leader also serves the followers and the
+// consumers of a partition. preferred has, for each topic, how many partitions each broker is the preferred leader of.
+func (p *replicaPlan) evenLedLoad(preferred map[string]map[int32]int) {
+	(&loadBalancer{plan: p, load: p.ledLoad(),
+		mayGive: func(i int, from, to int32) bool {
+			t := &p.partitions[i]
+			return !t.Moving && slices.Contains(t.Replicas, to) && t.Replicas[0] == from
+		},
+		give: func(i int, from, to int32) {
+			t := &p.partitions[i]
+			preferred[t.Topic][from]--
+			preferred[t.Topic][to]++
+			p.prefer(t, to)
+		},
+		count: func(i int, id int32) int { return preferred[p.partitions[i].Topic][id] },
+	}).even()
+}
+
+// ledLoad returns the load of the partitions that each broker is the preferred leader of.
+func (p *replicaPlan) ledLoad() map[int32]int64 {
+	load := map[int32]int64{}
+	for _, t := range p.partitions {
+		if len(t.Replicas) > 0 {
+			load[t.Replicas[0]] += t.Load
+		}
+	}
+	return load
+}
+
+// describeLoad says what a plan does for the load, from ledLoad before and after it. It returns "" if there is no load.
+func describeLoad(before, after map[int32]int64) string {
+	var total int64
+	for _, load := range before {
+		total += load
+	}
+	if total == 0 {
+		return ""
+	}
+	percent := func(load map[int32]int64) float64 { return 100 * float64(largest(load)) / float64(total) }
+	return fmt.Sprintf("load: about %s written in the last hour; the busiest broker is the preferred leader of %.0f %% of it, and of %.0f %% with this plan",
+		size(total), percent(before), percent(after))
+}
