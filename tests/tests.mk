@@ -243,7 +243,10 @@ test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and 
 memory: ## what each API takes of the heap for requests of up to a megabyte: 64 MB at most
 	go test ./broker -count=1 -v -run TestAllRequestsTakeBoundedMemory -memory.all
 
-.PHONY: kubernetes
+.PHONY: machines kubernetes
+
+machines: ## docs/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
+	go run ./tests/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
 
 kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
 	go run ./tests/kubernetes $(KUBERNETES_FLAGS)

@@ -101,11 +101,16 @@ func (w Walk) Run(ctx context.Context, dir, bin string, env ...string) (output s
 	if err != nil {
 		return out.String(), fmt.Errorf("the script of the document: %w", err)
 	}
-	rest := out.String()
+	return out.String(), w.Check(out.String())
+}
+
+// Check returns an error if the output of the script lacks a line that the document shows.
+func (w Walk) Check(output string) error {
+	rest := output
 	for _, want := range w.Want {
 		i := strings.Index(rest, want)
 		if i < 0 {
-			return out.String(), fmt.Errorf("%q is not printed, or not in its place", want)
+			return fmt.Errorf("%q is not printed, or not in its place", want)
 		}
 		if end := strings.IndexByte(rest[i:], '\n'); end >= 0 {
 			rest = rest[i+end:]
@@ -113,5 +118,5 @@ func (w Walk) Run(ctx context.Context, dir, bin string, env ...string) (output s
 			rest = ""
 		}
 	}
-	return out.String(), nil
+	return nil
 }
