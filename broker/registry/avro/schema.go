@@ -169,6 +169,7 @@ type parser struct {
 	named         map[name]*node
 	defaults      []*field
 	defaultChecks int
+	symbols       int
 	aliasBytes    int // see addAliases
 }
 
@@ -300,7 +301,7 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 	switch what {
 	case "enum":
 		n.kind, n.props = kindEnum, propertiesOf(v, enumAttributes)
-		err = n.readSymbols(v)
+		err = p.readSymbols(n, v)
 	case "fixed":
 		n.kind, n.props = kindFixed, propertiesOf(v, typeAttributes)
 		size := v.Get("size")
@@ -382,10 +383,17 @@ func checkName(name string) error {
 	return nil
 }
 
-func (n *node) readSymbols(v *document.Value) (err error) {
+// maxSymbols limits the symbols of all enums in a schema and its imports. A symbol costs more than another JSON value, because
+// it is checked and put into a map.
+const maxSymbols = 10_000
+
+func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 	symbols := v.Get("symbols")
 	if symbols == nil || symbols.Kind != document.Array {
 		return errors.New("it has no symbols")
+	}
+	if p.symbols += len(symbols.Items); p.symbols > maxSymbols {
+		return fmt.Errorf("the enums of the schema have more than %d symbols", maxSymbols)
 	}
 	if n.symbols, err = namesOf(v, "symbols"); err != nil {
 		return err
@@ -484,6 +492,7 @@ func namesOf(v *document.Value, attribute string) (names []string, err error) {
 	if a.Kind != document.Array {
 		return nil, fmt.Errorf("the attribute %q is not a list", attribute)
 	}
+	names = slices.Grow(names, len(a.Items))
 	for _, item := range a.Items {
 		if item.Kind != document.Text {
 			return nil, fmt.Errorf("the attribute %q has %.100s, which is not a name", attribute, item.Text)
