@@ -259,7 +259,7 @@ KARAPACE ?= $(error KARAPACE is not set; see tests/schemas/install-karapace.sh)
 
 schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
 	$(SCHEMAS) ./broker/registry/avro ./broker/registry/jsonschema ./broker/registry/protobuf -run TestCompatibilityIs
-	$(SCHEMAS) ./tests/schemas -run 'TestSerializers|TestGeneratedAvroPairs' -peers
+	$(SCHEMAS) ./tests/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
 
 schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
 	$(SCHEMAS) ./tests/schemas -run Karapace -karapace "$(KARAPACE)"

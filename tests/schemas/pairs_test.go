@@ -268,7 +268,7 @@ func (g *generator) pair(t *testing.T) (p pair, ok bool) {
 		}
 		p.line += fmt.Sprintf("\t%x", data)
 	}
-	return pair{p.line[1:], len(problems) == 0, slices.ContainsFunc(all, func(s *shape) bool { return s.space != "" })}, true
+	return pair{p.line[1:], len(problems) == 0, strings.Contains(p.line, `"namespace":"n`)}, true
 }
 
 func TestGeneratedAvroPairs(t *testing.T) {
@@ -319,4 +319,34 @@ func TestGeneratedAvroPairs(t *testing.T) {
 	}
 	t.Logf("seed %d: %d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others",
 		seed, len(pairs), compatible, differ, moved, renamed, unread)
+}
+
+// The smallest pairs of each kind that docs/schemas.md names: Avro's check accepts them, and its Java reader refuses the data.
+func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
+	if !*withPeers {
+		t.Skip("it installs Confluent's Java client: make schemas")
+	}
+	record := func(name, field string) string {
+		return `{"type":"record","name":"` + name + `","fields":[` + field + `]}`
+	}
+	const old, renamed = `{"name":"a","type":"int"}`, `{"name":"b","aliases":["a"],"type":"int"}`
+	pairs := []struct{ before, after, data, refusal string }{
+		{`{"type":"enum","name":"x.E","symbols":["A"]}`, `["null",{"type":"enum","name":"y.E","symbols":["A"]}]`, "00", "expecting union"},
+		{`["null",{"type":"enum","name":"x.E","symbols":["A"]}]`, `["null",{"type":"enum","name":"y.E","symbols":["A","B"]}]`, "0200", "expecting union"},
+		{record("x.R", old), record("y.R", renamed), "02", "missing required field b"},
+		{record("O", `{"name":"r","type":`+record("R", old)+`,"default":{"a":1}}`), record("O", `{"name":"r","type":`+record("R", renamed)+`,"default":{"b":1}}`), "02", "Invalid default for field r"},
+		// An alias with the old name of the type is the way out of the first three.
+		{`{"type":"enum","name":"x.E","symbols":["A"]}`, `["null",{"type":"enum","name":"y.E","aliases":["x.E"],"symbols":["A"]}]`, "00", ""},
+		{record("x.R", old), `{"aliases":["x.R"],` + record("y.R", renamed)[1:], "02", ""},
+	}
+	var in strings.Builder
+	for _, p := range pairs {
+		fmt.Fprintf(&in, "%s\t%s\t%s\n", p.before, p.after, p.data)
+	}
+	for i, answer := range run(t, strings.NewReader(in.String()), "", java(t)...) {
+		p := pairs[i]
+		if !strings.HasPrefix(answer, "true ") || !strings.Contains(answer, p.refusal) || (answer == "true read") != (p.refusal == "") {
+			t.Errorf("%s, then %s: %s", p.before, p.after, answer)
+		}
+	}
 }
