@@ -563,6 +563,7 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.offsets.Close()
 	}
 	b.Sockets.Close()
+	b.Audit.Summarize()
 	if b.auditTopic != nil {
 		b.auditTopic.finish()
 	}

@@ -55,6 +55,10 @@ type Event struct {
 	Changes []Change `json:"changes,omitempty"`
 	// Repeated is the number of similar events that were not written since the last one that was.
 	Repeated int64 `json:"repeated,omitempty"`
+
+	// NoRight says that the client has no right with which a request of this API could change anything. The number of
+	// such events is bounded.
+	NoRight bool `json:"-"`
 }
 
 // Change is one thing that an administrative request names.

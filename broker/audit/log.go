@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/places"
 )
 
 // Sink stores lines. Any number of goroutines may call it.
@@ -41,6 +42,13 @@ type Log struct {
 	failing Repeats // limits the log lines about failed writes, such as those of a full disk
 
 	written, lost atomic.Int64
+	broken        atomic.Bool // the newest event could not be written
+
+	mu         sync.Mutex
+	allowances map[source]*allowance
+	places     places.Places[string] // shares out the allowances that have a network among principals
+	looked     time.Time             // when allowances was last searched for entries to forget
+	summary    *time.Timer           // runs while events are left out
 }
 
 // mostLines is how many different refusals of one client are tracked; see Repeats.Most.
@@ -53,7 +61,8 @@ func New(opts Options) *Log {
 		opts.Now = time.Now
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	return &Log{opts: opts, repeats: Repeats{Every: opts.Every, Most: mostLines}, failing: Repeats{Every: opts.Every, Most: 1}}
+	return &Log{opts: opts, repeats: Repeats{Every: opts.Every, Most: mostLines}, failing: Repeats{Every: opts.Every, Most: 1},
+		allowances: map[source]*allowance{}, places: places.Places[string]{Most: mostLines}}
 }
 
 // Enabled reports whether there is a sink.
@@ -96,9 +105,20 @@ func (l *Log) Note(e Event) {
 
 // write writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed authentications
 // are written only once in Options.Every, with a count of the others. Of those that come from one address and differ only in
-// their reason, the first few are written too.
+// their reason, the first few are written too. Logins and events with NoRight are written within their client's allowance.
 func (l *Log) write(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
+	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.admit(&e) {
+		switch {
+		case e.Outcome == Begun:
+			stored(ErrTooMany) // a right may be granted before the request is handled, so it must not go on
+		case l.broken.Load():
+			stored(errors.New("the last event could not be written")) // so the count would be lost too
+		default:
+			stored(nil)
+		}
+		return
+	}
 	if e.Kind == Authorization || e.Kind == Authentication && e.Outcome == Failed {
 		// The reason of a failed authentication names the user that was tried.
 		skipped, ok := l.repeats.SayVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), e.Peer+" "+e.Resource, e.Reason, e.Time)
@@ -108,9 +128,14 @@ func (l *Log) write(e Event, stored func(error)) {
 		}
 		e.Repeated = skipped
 	}
-	lines, err := linesOf(&e, nil)
+	l.store(&e, stored)
+}
+
+// store gives the lines of an event to every sink, and calls stored when all have finished.
+func (l *Log) store(e *Event, stored func(error)) {
+	lines, err := linesOf(e, nil)
 	if err != nil {
-		l.finished(&e, err)
+		l.finished(e, err)
 		stored(err)
 		return
 	}
@@ -123,7 +148,7 @@ func (l *Log) write(e Event, stored func(error)) {
 		last, result := left == 0, err
 		mu.Unlock()
 		if last {
-			l.finished(&e, result)
+			l.finished(e, result)
 			stored(result)
 		}
 	}
@@ -136,6 +161,7 @@ func (l *Log) write(e Event, stored func(error)) {
 
 // finished counts an event, and logs an error.
 func (l *Log) finished(e *Event, err error) {
+	l.broken.Store(err != nil)
 	if err == nil {
 		l.written.Add(1)
 		return
@@ -175,11 +201,12 @@ func (l *Log) Counts() (written, lost int64) {
 	return l.written.Load(), l.lost.Load()
 }
 
-// Close closes the sinks.
+// Close writes the last counts and closes the sinks.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
 	}
+	l.Summarize()
 	var errs []error
 	for _, s := range l.opts.Sinks {
 		errs = append(errs, s.Close())

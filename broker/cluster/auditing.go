@@ -52,6 +52,27 @@ func (h *Handlers) isPeer(r *server.Request) bool {
 		h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
+// hasNoRight reports whether the client lacks every right with which a request of this API could change something.
+func (h *Handlers) hasNoRight(r *server.Request) bool {
+	switch r.Key {
+	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
+		return !h.opts.Tokens.Enabled() || !mayUseTokens(r) // a client needs no ACL for its own tokens
+	}
+	for _, right := range h.Rights[r.Key] {
+		switch op := right.Operation; {
+		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
+			// These change nothing without another right.
+		case right.Resource == acl.ClusterResource:
+			if h.Decide(r, op, acl.Cluster()).Allowed {
+				return false
+			}
+		case h.ACLs != nil && h.ACLs.Options().AllowEveryoneIfNoACLFound, h.DecideAny(r, op, right.Resource).Allowed:
+			return false
+		}
+	}
+	return true
+}
+
 // AuditBegin records an administrative request before it is carried out, if barnabas.audit.fail.closed is set. If it
 // returns an error, the request must not be carried out.
 func (h *Handlers) AuditBegin(r *server.Request) error {
@@ -59,7 +80,7 @@ func (h *Handlers) AuditBegin(r *server.Request) error {
 		return nil
 	}
 	e := request.Event(r, audit.Administration, audit.Begun)
-	e.Changes = changesOf(r.Msg)
+	e.Changes, e.NoRight = changesOf(r.Msg), h.hasNoRight(r)
 	return h.Audit.Record(e)
 }
 
@@ -86,6 +107,8 @@ func (h *Handlers) AuditEnd(r *server.Request, resp kmsg.Response) {
 			}
 		}
 	}
+	// The request may have removed the rights of its own client, so the answer must show too that nothing was changed.
+	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.hasNoRight(r)
 	h.Audit.Note(e)
 }
 

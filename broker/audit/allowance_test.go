@@ -1,0 +1,95 @@
+package audit
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var login = Event{Kind: Authentication, Outcome: Succeeded, Principal: "User:alice", Peer: "10.0.0.1", Mechanism: "PLAIN"}
+
+// counted returns how many events the lines stand for.
+func (m *memory) counted(t *testing.T) (n int64) {
+	t.Helper()
+	for _, line := range m.lines {
+		var e Event
+		if err := json.Unmarshal(line, &e); err != nil {
+			t.Fatal(err)
+		}
+		n += 1 + e.Repeated
+	}
+	return n
+}
+
+func TestFloodOfLoginsIsCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &memory{}
+		l := New(Options{Sinks: []Sink{m}, FailClosed: true})
+		for range 1000 {
+			if err := l.Record(login); err != nil {
+				t.Fatal(err)
+			}
+		}
+		others := []Event{login, login, login, login, {Kind: Administration, Outcome: Succeeded, Principal: login.Principal, Peer: login.Peer}}
+		others[0].Principal, others[1].Peer, others[2].Mechanism, others[3].Previous = "User:bob", "10.0.0.2", "GSSAPI", "User:bob"
+		for _, e := range others {
+			l.Note(e)
+		}
+		if want := allowanceEvents + len(others); len(m.lines) != want {
+			t.Errorf("%d lines, want %d", len(m.lines), want)
+		}
+		time.Sleep(11 * time.Second)
+		synctest.Wait()
+		if n := m.counted(t); n != int64(1000+len(others)) {
+			t.Errorf("after ten seconds %d events are counted", n)
+		}
+		m.lines = nil
+		for range 100 {
+			l.Note(login)
+		}
+		if l.Close(); len(m.lines) != 11+1 || m.counted(t) != 100 {
+			t.Errorf("eleven seconds later %d lines stand for %d logins of 100", len(m.lines), m.counted(t))
+		}
+	})
+}
+
+func TestLoginsFromManyAddressesAreBounded(t *testing.T) {
+	now, m := time.Unix(1000, 0), &memory{}
+	l := New(Options{Sinks: []Sink{m}, Now: func() time.Time { return now }, Every: time.Hour})
+	defer l.Close()
+	e := login
+	for n := range 2 * mostLines {
+		e.Peer = fmt.Sprint("host ", n)
+		l.Note(e)
+	}
+	e.Principal = "User:bob"
+	if l.Note(e); len(m.lines) != mostLines+allowanceEvents+1 {
+		t.Errorf("%d lines", len(m.lines))
+	}
+	l.Summarize()
+	now = now.Add(time.Hour)
+	if l.Note(e); len(l.allowances) != 1 || l.places.Taken() != 1 {
+		t.Errorf("%d allowances are remembered, %d places", len(l.allowances), l.places.Taken())
+	}
+}
+
+// With FailClosed a flood is no way around the log.
+func TestWhatIsLeftOutDoesNotPassAClosedLog(t *testing.T) {
+	m := &memory{}
+	l := New(Options{Sinks: []Sink{m}, FailClosed: true, Every: time.Hour})
+	defer l.Close()
+	large := Event{Kind: Administration, Outcome: Begun, NoRight: true, Changes: slices.Repeat([]Change{{}}, 100_000)}
+	if err := l.Record(large); !errors.Is(err, ErrTooMany) || len(m.lines) != 0 {
+		t.Errorf("a large request without a right: %v, %d lines", err, len(m.lines))
+	}
+	m.err = errors.New("disk full")
+	for n := range 2 * allowanceEvents {
+		if l.Record(login) == nil {
+			t.Fatalf("login %d passes while nothing can be written", n)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package broker_test
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/broker/cluster"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// auditAllowance is how many events of one API a client without a right may have caused since a time: 256, one for each
+// second, and the summaries.
+func auditAllowance(since time.Time) int { return 256 + 2*int(time.Since(since).Seconds()) + 3 }
+
+func TestClientWithoutRightsCannotFillTheAuditLog(t *testing.T) {
+	const times = 400
+	path := filepath.Join(t.TempDir(), "audit.log")
+	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
+	w, most := dial(t, b), map[string]int{}
+	for key := range refusals {
+		if !cluster.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers || kmsg.RequestForKey(key) == nil {
+			continue
+		}
+		empty, began := kmsg.RequestForKey(key), time.Now()
+		empty.SetVersion(min(empty.MaxVersion(), schema.Lookup(key).Max))
+		for _, req := range []kmsg.Request{empty, sweepRequest(key, empty.GetVersion(), "orders")} {
+			for range times {
+				w.call(req)
+			}
+		}
+		most[protocol.APIName(key)] = auditAllowance(began)
+	}
+	b.Stop()
+	lines, counted := map[string]int{}, map[string]int64{}
+	for _, e := range events(t, path) {
+		if e.Kind == audit.Administration {
+			lines[e.API]++
+			counted[e.API] += 1 + e.Repeated
+		}
+	}
+	for api, n := range lines {
+		if n > most[api] || counted[api]%times != 0 {
+			t.Errorf("%s: %d lines stand for %d requests, want %d lines at most", api, n, counted[api], most[api])
+		}
+	}
+}
+
+// With barnabas.audit.fail.closed the beginning of a request is recorded before the request is refused.
+func TestBeginningsOfRefusedRequestsAreBounded(t *testing.T) {
+	const times = 400
+	for _, hasRight := range []bool{false, true} {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		options := []string{authorizerOption, "barnabas.audit.log.file=" + path, "barnabas.audit.fail.closed=true"}
+		if hasRight {
+			options = append(options, "super.users=User:ANONYMOUS")
+		}
+		w, began, answered := dial(t, brokertest.Start(t, options...)), time.Now(), 0
+		for ; answered < times; answered++ {
+			w.send(sweepRequest(protocol.KeyDeleteRecords, 2, "orders"))
+			if _, _, err := w.receive(); err != nil {
+				break
+			}
+		}
+		begun := 0
+		for _, e := range events(t, path) {
+			if e.Outcome == audit.Begun {
+				begun++
+			}
+		}
+		if begun != answered || hasRight && begun != times || !hasRight && begun > auditAllowance(began) {
+			t.Errorf("with the right %v: %d requests are answered, and %d beginnings recorded", hasRight, answered, begun)
+		}
+	}
+}
