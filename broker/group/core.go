@@ -31,6 +31,8 @@ type core struct {
 	replicated int64                                         // position up to which everything that could be written is replicated
 	writeMs    int64                                         // how long the newest write took
 
+	deletedShares []deletedShare // the newest at the end; a load finds those that compaction has not removed
+
 	now instant // of the running step
 	out actions
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"maps"
 	"slices"
 
@@ -114,6 +115,37 @@ func newShareGroup(id string) *shareGroup {
 	sg := &shareGroup{id: id, initialized: partitionSet{}, topicNames: map[protocol.UUID]string{}, removing: map[protocol.UUID]string{}, topicsVersion: -1}
 	sg.init()
 	return sg
+}
+
+// deletedShare is a share group that was deleted, and its last epoch.
+type deletedShare struct {
+	id    [sha256.Size]byte // ids can be long
+	epoch int32
+}
+
+// maxDeletedShares is how many deleted share groups a core remembers.
+const maxDeletedShares = 256
+
+// addShares creates a share group. If a group of this id was deleted, the new one begins in a higher epoch: leaders of
+// partitions may still have the old states in memory, and only a higher state epoch keeps them from writing these.
+func (c *core) addShares(id string) *shareGroup {
+	sg, digest := newShareGroup(id), sha256.Sum256([]byte(id))
+	for _, d := range c.deletedShares {
+		if d.id == digest {
+			sg.epoch, sg.unsaved = d.epoch+1, true
+		}
+	}
+	c.shares[id] = sg
+	return sg
+}
+
+// dropShares removes a share group, and remembers its epoch for addShares.
+func (c *core) dropShares(sg *shareGroup) {
+	delete(c.shares, sg.id)
+	if len(c.deletedShares) == maxDeletedShares {
+		c.deletedShares = slices.Delete(c.deletedShares, 0, 1)
+	}
+	c.deletedShares = append(c.deletedShares, deletedShare{sha256.Sum256([]byte(sg.id)), sg.epoch})
 }
 
 func (c *core) shareWorked(e shareWorkedEvent) {
@@ -292,7 +324,7 @@ func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
 				return
 			}
 		}
-		delete(c.shares, sg.id)
+		c.dropShares(sg)
 		c.write(&write{records: sg.tombstones(), finish: func(c *core, code protocol.ErrorCode) {
 			if code == protocol.None {
 				c.stats.GroupDeletions++

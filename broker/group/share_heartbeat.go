@@ -57,8 +57,7 @@ func (c *core) heartbeatShares(e shareHeartbeat) {
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
 		return
 	case sg == nil:
-		sg = newShareGroup(e.req.GroupID)
-		c.shares[sg.id] = sg
+		sg = c.addShares(e.req.GroupID)
 	case sg.work != nil && sg.work.remove:
 		refuse(protocol.ErrCoordinatorNotAvailable)
 		return

@@ -25,8 +25,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", e.groupID))
 		return
 	case sg == nil:
-		sg = newShareGroup(e.groupID)
-		c.shares[sg.id] = sg
+		sg = c.addShares(e.groupID)
 	case len(sg.members) > 0:
 		refuse(errNotEmpty)
 		return

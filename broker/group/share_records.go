@@ -90,7 +90,7 @@ func (l *loader) share(r *loadedRecord) error {
 		switch {
 		case sg == nil:
 		case r.version == keyShareGroup:
-			delete(l.core.shares, r.groupID)
+			l.core.dropShares(sg)
 		case r.version == keyShareMember:
 			delete(sg.members, r.memberID)
 		}

@@ -158,3 +158,35 @@ func TestShareStatesAreNotAheadOfTheirGroup(t *testing.T) {
 		t.Errorf("the next coordinator cannot set offsets: %v", err)
 	}
 }
+
+// Leaders of partitions may still write states of a group that was deleted. The states of its successor must refuse that.
+func TestShareStatesOfASuccessorHaveAHigherEpoch(t *testing.T) {
+	for _, crash := range []bool{false, true} {
+		k := newShareStateKeeper(t, 1)
+		last := int32(0)
+		for range 3 {
+			a := &client{id: "a", names: []string{"jobs"}}
+			k.beat(a)
+			for p := range a.owned {
+				if k.states[p] <= last || k.states[p] > a.epoch {
+					t.Errorf("crash %v: the state has epoch %d after %d, its member %d", crash, k.states[p], last, a.epoch)
+				}
+				last = k.states[p]
+			}
+			a.epoch = epochLeave
+			k.beat(a)
+			before := k.core.shares["g"].allRecords()
+			k.step(deleteGroupEvent{groupID: "g", done: func(protocol.ErrorCode) {}})
+			if k.workAll(100); crash {
+				k.core = newCore(k.core.cfg, protocol.NewUUID, &Stats{})
+				l := &loader{core: k.core}
+				for _, r := range append(before, newShareGroup("g").tombstones()...) {
+					if err := l.record(r.key, r.value, -1); err != nil {
+						t.Fatal(err)
+					}
+				}
+				l.finish(instant{k.nowMs, k.nowMs})
+			}
+		}
+	}
+}

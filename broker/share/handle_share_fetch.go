@@ -107,6 +107,9 @@ func (h *Handlers) HandleShareFetch(r *server.Request) {
 		if f.session.epoch == shareSessionCloses {
 			h.shared.close(f.session.shareMember)
 		}
+		if f.session.epoch == shareSessionOpens {
+			f.verifyStates()
+		}
 		if wanted {
 			f.fetch()
 		}
@@ -120,6 +123,34 @@ func stringOf(s *string) string {
 		return ""
 	}
 	return *s
+}
+
+// verifyStates checks the states that the new session has found in memory with acquired records. A former member may
+// hold these, and the group may have been deleted or reset since.
+func (f *shareFetch) verifyStates() {
+	var busy []*sharedPartition
+	f.h.shared.mu.Lock()
+	for _, key := range f.partitions {
+		if p := f.h.shared.partitions[key]; p != nil && p.isLoaded() && p.failure() == nil {
+			busy = append(busy, p)
+		}
+	}
+	f.h.shared.mu.Unlock()
+	verified := make(chan struct{}, len(busy))
+	for _, p := range busy {
+		p.verify(func() { verified <- struct{}{} })
+	}
+	late := time.NewTimer(shareStateTimeout / 2)
+	defer late.Stop()
+	for range busy {
+		select {
+		case <-verified:
+		case <-late.C:
+			return
+		case <-f.closed:
+			return
+		}
+	}
 }
 
 // fetch acquires records, and waits for them if there are none.

@@ -174,7 +174,7 @@ func (p *sharedPartition) isIdle() bool {
 }
 
 func (p *sharedPartition) isIdleLocked() bool {
-	return !p.storing && (p.core == nil || p.core.Deadline() == 0)
+	return !p.storing && (p.core == nil || p.err != nil || p.core.Deadline() == 0) // the locks of a failed copy never end
 }
 
 // refresh makes the next request load an idle partition again. The share coordinator may be on another broker, and
@@ -192,6 +192,23 @@ func (p *sharedPartition) refresh() {
 	for f := range p.waiting {
 		f.signal()
 	}
+}
+
+// verify is refresh for a partition that is not idle: it makes the next request load the state again if the stored one has
+// a higher epoch. It calls done in any case. Without an answer the state stays, and its next write is refused.
+func (p *sharedPartition) verify(done func()) {
+	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateAnswer, err error) {
+		defer done()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if err != nil || p.err != nil || a.summary.StateEpoch <= p.epoch {
+			return
+		}
+		p.err = protocol.ErrCoordinatorNotAvailable
+		for f := range p.waiting {
+			f.signal()
+		}
+	}})
 }
 
 func shareLimits(s *config.GroupSettings) locks.Limits {

@@ -1,0 +1,78 @@
+package broker_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A group is deleted and created again while a former member holds records. The new group begins at its own offset, whether
+// its first member comes before the former one gives the records back or after. Another broker keeps the state.
+func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 2, "share.coordinator.state.topic.num.partitions=1", "offsets.topic.num.partitions=1")
+	made, err := brokers[0].Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: -1, ReplicationFactor: -1,
+		Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 1, Brokers: []int32{2}}}}}})
+	if err != nil || made[0].Err != nil {
+		t.Fatal(err, made)
+	}
+	brokertest.AwaitMetadata(t, brokers...)
+	wires := []*wire{dial(t, brokers[0]), dial(t, brokers[1])}
+	atAny := func(f func(w *wire) bool) {
+		t.Helper()
+		eventually(t, func() bool { return slices.ContainsFunc(wires, f) })
+	}
+	for n := range int32(10) {
+		produce := produceRequestOf("jobs", oneRecord(t, "k", "v"))
+		produce.Topics[0].Partitions[0].Partition = n % 2
+		atAny(func(w *wire) bool {
+			return w.call(produce).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode == 0
+		})
+	}
+	wires[0].call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}) // makes the offsets topic
+	for _, group := range []string{"held", "released"} {
+		begin := func(offset int64) {
+			set := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "jobs",
+				Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: 0, StartOffset: offset}, {Partition: 1, StartOffset: offset}}}}}
+			atAny(func(w *wire) bool {
+				resp := w.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
+				return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0 && resp.Topics[0].Partitions[1].ErrorCode == 0
+			})
+		}
+		// fetch returns the first offset that a member acquires in the partition that a broker leads.
+		fetch := func(n int32, member string, epoch int32) int64 {
+			req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &group, MemberID: &member, ShareSessionEpoch: epoch, MaxWaitMillis: 20_000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1,
+				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: made[0].ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: n}}}}}
+			for _, topic := range wires[n].call(req).(*kmsg.ShareFetchResponse).Topics {
+				if got := topic.Partitions[0].AcquiredRecords; len(got) > 0 {
+					return got[0].FirstOffset
+				}
+			}
+			return -1
+		}
+		begin(3)
+		brokertest.AwaitMetadata(t, brokers...)
+		for n := range int32(2) {
+			eventually(t, func() bool { return fetch(n, "former", 0) >= 3 })
+		}
+		atAny(func(w *wire) bool {
+			return w.call(&kmsg.DeleteGroupsRequest{Groups: []string{group}}).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode == int16(protocol.None)
+		})
+		begin(1)
+		for n := range int32(2) {
+			if group == "released" {
+				before := brokers[n].Broker().SharedPartitions()
+				fetch(n, "former", -1)
+				eventually(t, func() bool { return brokers[n].Broker().SharedPartitions() < before })
+			}
+			offset := int64(-1)
+			eventually(t, func() bool { offset = fetch(n, "next", 0); return offset >= 0 })
+			if offset != 1 {
+				t.Errorf("group %s begins to read partition %d at offset %d, want 1", group, n, offset)
+			}
+		}
+	}
+}
