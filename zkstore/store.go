@@ -36,6 +36,7 @@ type Options struct {
 	SessionFile string
 	NodeID      int32
 	ClusterID   string // the expected id; "" accepts any cluster, or generates an id for a new one
+	EmptyDisk   bool   // the broker's data directories are new; Open may then return an [EmptyDiskError]
 	Controller  controller.Options
 	// A controller balances leaders every RebalanceInterval (leader.imbalance.check.interval.seconds; 300 s), unless
 	// NoRebalance is set (auto.leader.rebalance.enable=false). A broker gets its leaderships back if other brokers lead more
@@ -208,6 +209,11 @@ func (s *Store) beginSession(ctx context.Context) error {
 	clusterID, err := s.clusterID()
 	if err != nil {
 		return err
+	}
+	if s.opts.EmptyDisk && s.Image().ClusterID() == "" { // in the first session, before this broker can become the controller
+		if err := s.awaitLeavingISRs(ctx, clusterID); err != nil {
+			return err
+		}
 	}
 	if err := s.renewPasswords(); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/zkstore"
@@ -93,7 +95,17 @@ func (s *Server) openZooKeeper(ctx context.Context, c *config.Config, running *a
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
 	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
+	options.EmptyDisk = s.logs.Count() == 0 && !slices.ContainsFunc(b.LogDirs, func(dir string) bool {
+		_, err := log.ReadMetaProperties(log.OS{}, dir)
+		return err == nil
+	})
 	opened, err := zkstore.Open(ctx, options)
+	var empty *zkstore.EmptyDiskError
+	if errors.As(err, &empty) {
+		return fmt.Errorf("%w. Mount the old disk, or start the other brokers first; if none of them is in the ISR, elect one by "+
+			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: (echo broker.id=%d; echo cluster.id=%s) > %s",
+			err, options.NodeID, empty.ClusterID, filepath.Join(b.LogDirs[0], log.MetaPropertiesName))
+	}
 	if err != nil {
 		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, which needs no ZooKeeper, start with --override zookeeper.connect=)",
 			err, b.ZooKeeper.Connect)

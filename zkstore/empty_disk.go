@@ -1,0 +1,79 @@
+package zkstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// EmptyDiskError says that a broker with [Options.EmptyDisk] would be elected leader of a partition whose records other
+// brokers have. These would then drop the records.
+type EmptyDiskError struct {
+	ClusterID     string
+	Partition     protocol.TopicPartition // the first of them
+	Replicas, ISR []int32
+}
+
+func (e *EmptyDiskError) Error() string {
+	return fmt.Sprintf("the data directories are empty, but this broker is in the ISR %v of %v, and no other broker of that ISR runs: "+
+		"it would lead, and the other replicas of %v would drop their records", e.ISR, e.Partition, e.Replicas)
+}
+
+// awaitLeavingISRs waits until a broker with an empty disk is in no ISR of a replicated partition. ZooKeeper does not know
+// which disk a replica is on, so only the broker can find out that it must not be elected. Brokers that were killed stay
+// registered for a session timeout, so it does not trust the registrations of others before that has passed.
+func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
+	for deadline := time.Now().Add(2 * s.opts.SessionTimeout); ; {
+		inISR, err := s.checkISRs(clusterID)
+		if err != nil || !inISR || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(s.opts.SessionTimeout / 8):
+		}
+	}
+}
+
+// checkISRs reports whether this broker is in the ISR of a replicated partition. It returns an [EmptyDiskError] if no other
+// member of such an ISR is registered.
+func (s *Store) checkISRs(clusterID string) (inISR bool, err error) {
+	deleted, err := s.session.children(deleteTopicsPath)
+	if err != nil {
+		return false, err
+	}
+	r := s.reader()
+	r.isDeleted = func(topic string) bool { return slices.Contains(deleted, topic) }
+	brokers, err := r.brokers()
+	if err != nil {
+		return false, err
+	}
+	delete(brokers, s.opts.NodeID)
+	isRegistered := func(id int32) bool { _, ok := brokers[id]; return ok }
+	records, err := r.topics()
+	if err != nil {
+		return false, err
+	}
+	topic := ""
+	for _, record := range records {
+		switch record := record.(type) {
+		case *metadata.TopicRecord: // its partitions follow
+			topic = record.Name
+		case *metadata.PartitionsRecord:
+			for i, p := range record.Partitions {
+				if p.PartitionEpoch < 0 || len(p.Replicas) == 1 || !p.InISR(s.opts.NodeID) {
+					continue // it has never been online, or there is no other copy to protect
+				}
+				if inISR = true; !slices.ContainsFunc(p.ISR, isRegistered) {
+					return true, &EmptyDiskError{clusterID, protocol.TopicPartition{Topic: topic, Partition: int32(i)}, p.Replicas, p.ISR}
+				}
+			}
+		}
+	}
+	return inISR, nil
+}
