@@ -137,6 +137,19 @@ func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) 
 	}
 }
 
+// WalkRecordsUpTo is WalkRecords with a limit on each record of a compressed batch; 0 is no limit. It returns
+// ErrDecompressedRecord for a larger record; in a magic 2 batch before that record is decompressed.
+func WalkRecordsUpTo(b []byte, h *RecordBatch, maxRecordBytes int, fn func(*Record) error) error {
+	buf := recordsBuffers.Get().(*RecordsBuffer)
+	buf.maxRecordBytes = maxRecordBytes
+	defer func() {
+		buf.maxRecordBytes = 0
+		buf.trim()
+		recordsBuffers.Put(buf)
+	}()
+	return WalkRecords(b, h, buf, fn)
+}
+
 // ReadRecords returns copies of all records of the batch at the start of b, of any magic. It is for tests and tools;
 // use WalkRecords where speed matters.
 func ReadRecords(b []byte) ([]Record, error) {

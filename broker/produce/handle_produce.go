@@ -244,7 +244,7 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		return protocol.ErrInvalidTopicException
 	}
 	if checks := p.c.target.checks; checks != (schemaChecks{}) {
-		if err := p.checkSchemaIDs(checks, topic.Name, asked.Records); err != nil {
+		if err := p.checkSchemaIDs(checks, partition, topic.Name, asked.Records); err != nil {
 			if errors.Is(err, protocol.ErrNotEnoughReplicas) {
 				keepPlace(partition, asked.Records)
 			}

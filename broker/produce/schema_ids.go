@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -54,10 +55,15 @@ type checkedPart struct {
 // checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's
 // subject. It collects all ids first and queries the registry afterwards. Reading a large compressed batch occupies one of
 // a few decompression slots shared by the whole broker, and that slot must not be held while waiting for the registry.
-func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []byte) error {
+func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Partition, topic string, records []byte) error {
 	if err := protocol.CheckProduceShape(records, p.r.Version); err != nil {
 		return err
 	}
+	l, _, err := partition.Leader(-1)
+	if err != nil {
+		return err
+	}
+	limits := l.Config()
 	var parts []checkedPart
 	if checks.keys {
 		parts = append(parts, checkedPart{"key", func(r *protocol.Record) []byte { return r.Key }, map[int32]bool{}})
@@ -65,7 +71,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []by
 	if checks.values {
 		parts = append(parts, checkedPart{"value", func(r *protocol.Record) []byte { return r.Value }, map[int32]bool{}})
 	}
-	err := walkAll(records, func(r *protocol.Record) error {
+	err = walkAll(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
 			if data := part.of(r); data != nil {
 				if part.unknown[schemaID(data)] = true; len(part.unknown) > maxSchemaIDs {
@@ -87,7 +93,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, topic string, records []by
 			}
 		}
 		if len(part.unknown) > 0 {
-			return part.refusal(subject, records)
+			return part.refusal(subject, records, limits)
 		}
 	}
 	return nil
@@ -116,10 +122,10 @@ func (p *produce) removeKnown(subject string, ids map[int32]bool) error {
 
 // refusal returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
 // was not queried and the other ids are unchecked. The error then lists only the records without an id.
-func (part *checkedPart) refusal(subject string, records []byte) error {
+func (part *checkedPart) refusal(subject string, records []byte, limits *log.Config) error {
 	refused := &protocol.InvalidRecordsError{}
 	index := int32(-1)
-	err := walkAll(records, func(r *protocol.Record) error {
+	err := walkAll(records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
 		if id := schemaID(data); data != nil && len(refused.Records) < maxNamedRecords {
@@ -141,14 +147,17 @@ func (part *checkedPart) refusal(subject string, records []byte) error {
 }
 
 // walkAll calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that
-// no record reaches the log unchecked.
-func walkAll(records []byte, fn func(*protocol.Record) error) error {
+// no record reaches the log unchecked. It applies the topic's size limits before it decompresses.
+func walkAll(records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
 	for len(records) > 0 {
 		h, err := protocol.ParseBatch(records)
 		if err != nil || h.Size() > len(records) || h.Magic >= 2 && protocol.CheckBatchCRC(records[:h.Size()]) != nil {
 			return protocol.Errorf(protocol.ErrCorruptMessage, "A batch is damaged or incomplete")
 		}
-		if err := protocol.WalkRecords(records[:h.Size()], &h, nil, fn); errors.Is(err, protocol.ErrDecompressedSize) {
+		if int64(h.Size()) > int64(limits.MaxMessageSize) {
+			return protocol.ErrMessageTooLarge
+		}
+		if err := protocol.WalkRecordsUpTo(records[:h.Size()], &h, limits.MaxDecompressedRecordSize, fn); errors.Is(err, protocol.ErrDecompressedSize) {
 			return protocol.ErrMessageTooLarge
 		} else if err != nil {
 			return protocol.Errorf(protocol.ErrInvalidRecord, "The schemas of the records cannot be checked: %v", err)

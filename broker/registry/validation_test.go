@@ -106,6 +106,21 @@ func TestRecordsNeedASchemaOfTheirSubject(t *testing.T) {
 	write(fmt.Sprint("without the setting, ", err), nil)
 }
 
+// The records have no ids. An answer that says so shows that they were decompressed.
+func TestSizeLimitsComeBeforeTheCheckOfSchemas(t *testing.T) {
+	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Codec: protocol.CodecGzip}, protocol.Record{Value: bytes.Repeat([]byte("x"), 100_000)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for limit, want := range map[string]*kerr.Error{"max.message.bytes=100": kerr.MessageTooLarge, "max.decompressed.message.bytes=1000": kerr.InvalidRecord} {
+		b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+		createTopic(t, kafkaClient(t, b), "t", 1, "confluent.value.schema.validation=true", limit)
+		if p := producePipelined(t, b, batch, 1)[0]; p.ErrorCode != want.Code || len(p.ErrorRecords) > 0 {
+			t.Errorf("%s: %+v", limit, p)
+		}
+	}
+}
+
 // producePipelined sends several requests for the topic t in one write.
 func producePipelined(t *testing.T, b *brokertest.Broker, batch []byte, count int) (answers []kmsg.ProduceResponseTopicPartition) {
 	conn, err := net.Dial("tcp", b.Address())
