@@ -594,6 +594,14 @@ func TestKeySourceErrorsHideTheContent(t *testing.T) {
 	}
 }
 
+func TestKeySourceErrorsHideThePassword(t *testing.T) {
+	for _, url := range []string{"https://user:sesame@issuer:port/keys", "https://user:sesame/x@issuer/keys", "user:sesame@issuer/keys", "http://user:sesame@issuer/keys"} {
+		if _, err := NewKeySource(SourceOptions{URL: url}); err == nil || strings.Contains(err.Error(), "sesame") {
+			t.Errorf("%s: %v", url, err)
+		}
+	}
+}
+
 // Other libraries split a token at all of its dots before they counted them.
 func TestTokenWithTooManyPartsIsNotSplit(t *testing.T) {
 	v, _ := testValidator(t, nil)

@@ -69,7 +69,7 @@ type askedID struct {
 func NewKeySource(o SourceOptions) (*KeySource, error) {
 	u, err := url.Parse(o.URL)
 	if err != nil {
-		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url: %w", err)
+		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is not a URL") // the error quotes it, and it may have a password
 	}
 	s := &KeySource{o: o, missing: make(chan struct{}, 1)}
 	switch {
@@ -78,7 +78,7 @@ func NewKeySource(o SourceOptions) (*KeySource, error) {
 	case u.Scheme == "https" && u.Host != "":
 	case u.Scheme == "http" && isLoopback(u.Hostname()):
 	default:
-		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url: %q is neither https nor a file", u.Redacted())
+		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is neither https nor a file")
 	}
 	setDefault(&s.o.Refresh, time.Hour)
 	setDefault(&s.o.RetryBackoff, 100*time.Millisecond)
