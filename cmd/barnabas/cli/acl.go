@@ -90,6 +90,7 @@ func aclListCommand() *command {
 }
 
 // selection returns filters for the resources and principals that the flags name. If they name none, it matches all ACLs.
+// A pattern type counts without a resource too.
 func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
 	var filters []acl.Filter
 	for _, pattern := range o.patterns(p) {
@@ -99,7 +100,11 @@ func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
 		filters = append(filters, clusterPattern().filter()) // o.patterns includes the cluster only for literal patterns
 	}
 	if len(filters) == 0 {
-		filters = append(filters, acl.Everything)
+		all := acl.Everything
+		if o.pattern != "" {
+			all.PatternType = p
+		}
+		filters = append(filters, all)
 	}
 	if len(o.principals) == 0 {
 		return filters

@@ -31,6 +31,7 @@ func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
 	f.strings(&o.tokens, "delegation-token", 0, "ID", "a delegation token")
 	f.strings(&o.users, "user-principal", 0, "PRINCIPAL", "a user, as one that tokens may be made for")
 	f.string(&o.pattern, "resource-pattern-type", 0, patterns, "how names are meant; literal if not given")
+	f.notEmpty()
 }
 
 // principalFlags adds the flags for principals, hosts and operations.

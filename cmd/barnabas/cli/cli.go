@@ -152,6 +152,7 @@ func (e *env) globalFlags(f *flagSet) {
 	e.asNode = e.getenv("BARNABAS_AS_NODE")
 	f.global = true
 	f.string(&e.bootstrap, "bootstrap-server", 'b', "HOST:PORT,...", "addresses of brokers to connect to first (BARNABAS_BOOTSTRAP, or "+defaultBootstrap+")")
+	f.notEmpty()
 	f.string(&e.commandConfig, "command-config", 'C', "FILE", "properties of the client: security.protocol, sasl.*, ssl.* (BARNABAS_COMMAND_CONFIG)")
 	f.string(&e.asNode, "as-node", 0, "FILE|env", "connect as the broker with this server.properties does, or with the environment of this container (BARNABAS_AS_NODE)")
 	f.strings(&e.properties, "client-property", 'X', "KEY=VALUE", "a property of the client; may be repeated")

@@ -119,7 +119,7 @@ func (e *env) kafkaListACLs(o *aclOptions) error {
 		return &usageError{message: `Option "[list]" can't be used with the options for adding`}
 	}
 	principals := o.principals
-	o.principals = nil
+	o.principals, o.pattern = nil, "" // without a resource, Kafka's tool lists all pattern types
 	return e.asking(func(ctx context.Context, a *admin) error {
 		list, err := a.selectACLs(ctx, o.selection(p))
 		if err != nil {

@@ -32,6 +32,8 @@ func TestEmptyValueDoesNotMeanAll(t *testing.T) {
 		`cluster reassign t --replicas 1 --brokers "" --execute`,
 		`copy t --to 127.0.0.1:1 --since ""`,
 		`token create --owner ""`,
+		`topic delete t -b ""`,
+		`acl delete --principal User:a --resource-pattern-type "" --force`,
 		`kafka-configs --alter --entity-type brokers --entity-name "" --add-config log.retention.ms=1`,
 		`kafka-configs --alter --broker "" --add-config log.retention.ms=1`,
 		`kafka-configs --alter --user "" --add-config producer_byte_rate=1`,
