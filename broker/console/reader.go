@@ -140,10 +140,14 @@ func (r *reader) look(record *protocol.Record, from, to int64) error {
 // headersOf returns the headers of a record, or nil if they exceed headerBytes. A decoded header takes far more memory than
 // its encoded form.
 func headersOf(r *protocol.Record) []protocol.Header {
-	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes {
+	if hasLargeHeaders(r) {
 		return nil
 	}
 	return r.AppendHeaders(nil)
+}
+
+func hasLargeHeaders(r *protocol.Record) bool {
+	return int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes
 }
 
 func (r *reader) matches(record *protocol.Record) bool {
@@ -176,6 +180,7 @@ func (d *decoder) wholeRecord(partition int32, record *protocol.Record) recordRo
 	row := d.rowOf(partition, record)
 	row.Key, row.Value = d.content(record.Key, shownOfKey, true), d.content(record.Value, shownOfValue, true)
 	headers := headersOf(record)
+	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(headers)-headersShown), hasLargeHeaders(record)
 	for _, h := range headers[:min(len(headers), headersShown)] {
 		row.Headers = append(row.Headers, headerRow{visible(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
 	}

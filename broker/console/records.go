@@ -86,6 +86,9 @@ type recordRow struct {
 	Value     content
 	Headers   []headerRow
 	Size      int
+
+	HeadersLeftOut  int  // behind those in Headers
+	HeadersTooLarge bool // none is shown
 }
 
 // Size64 returns the size as an int64, which the template function "bytes" requires.

@@ -100,3 +100,13 @@ func TestASearchGoesOnWhereItEnded(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordPageSaysWhichHeadersItLeavesOut(t *testing.T) {
+	c, p := withTopic(t)
+	produce(t, c, &kgo.Record{Partition: 1, Headers: make([]kgo.RecordHeader, 103)},
+		&kgo.Record{Partition: 1, Headers: []kgo.RecordHeader{{Key: "large", Value: make([]byte, 300<<10)}}})
+	p.get("/topics/t/records/1/0")
+	p.wants("many headers", 200, "Not shown: 3 more headers.")
+	p.get("/topics/t/records/1/1")
+	p.wants("large headers", 200, "The headers are too large to be shown.")
+}
