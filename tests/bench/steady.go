@@ -41,10 +41,15 @@ func (p *period) all() *replay.Histogram {
 
 // startSteady starts a load. The last of topics is the small one.
 func (b *clusterBench) startSteady(topics []string) (*steadyLoad, error) {
-	client, err := b.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.RecordDeliveryTimeout(time.Minute), kgo.MaxBufferedRecords(100_000))
-	if err != nil {
-		return nil, err
+	// The small topic has a producer of its own. In one request with the others, it would wait for them.
+	var clients [2]*kgo.Client
+	for i := range clients {
+		var err error
+		clients[i], err = b.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()),
+			kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.RecordDeliveryTimeout(time.Minute), kgo.MaxBufferedRecords(100_000))
+		if err != nil {
+			return nil, err
+		}
 	}
 	l := &steadyLoad{}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -54,16 +59,21 @@ func (b *clusterBench) startSteady(topics []string) (*steadyLoad, error) {
 		for n := 0; ctx.Err() == nil; n++ {
 			time.Sleep(time.Until(began.Add(time.Duration(n) * steadyInterval)))
 			topic := n % len(topics)
-			l.send(client, &kgo.Record{Topic: topics[topic], Partition: int32(n / len(topics) % changePartitions), Value: value}, topic == len(topics)-1)
+			client, small := clients[0], topic == len(topics)-1
+			if small {
+				client = clients[1]
+			}
+			l.send(client, &kgo.Record{Topic: topics[topic], Partition: int32(n / len(topics) % changePartitions), Value: value}, small)
 		}
 	})
 	l.stop = sync.OnceValue(func() error {
 		cancel()
 		sending.Wait()
-		defer client.Close()
+		defer clients[0].Close()
+		defer clients[1].Close()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		err := client.Flush(ctx)
+		err := cmp.Or(clients[0].Flush(ctx), clients[1].Flush(ctx))
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if err = cmp.Or(l.err, err); err != nil {
