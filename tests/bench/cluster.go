@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,8 +38,9 @@ type clusterBench struct {
 	idle    int // partitions of the idle cluster, and of the scenarios on ZooKeeper
 	table   *table
 
-	fillBytes int64  // on each broker, in changeScenarios; 0 in the others, whose partitions keep only retentionBytes
-	rate      string // --rate of `barnabas cluster balance`; "" for none
+	fillBytes int64             // on each broker, in changeScenarios; 0 in the others, whose partitions keep only retentionBytes
+	rate      string            // --rate of `barnabas cluster balance`; "" for none
+	settings  map[string]string // of all brokers, from -set
 
 	onZooKeeper bool // the metadata is there
 	zookeeper   *peers.ZooKeeper
@@ -120,6 +122,7 @@ func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Bro
 	if b.fillBytes == 0 {
 		config["log.retention.bytes"] = strconv.Itoa(retentionBytes)
 	}
+	maps.Copy(config, b.settings)
 	return b.cache.StartBroker(b.kind, peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", id)), Port: port, Config: config})
 }
 
@@ -413,6 +416,7 @@ type clusterOptions struct {
 	zookeeper     bool // the metadata is there, for scenarios of their own
 	fillBytes     int64
 	rate          string
+	settings      map[string]string
 }
 
 // runClusters measures clusters of each kind, one after the other.
@@ -432,7 +436,7 @@ func runClusters(cache *peers.Cache, o clusterOptions, t *table) {
 					return
 				}
 				b := &clusterBench{cache: cache, kind: peers.Kind(kind), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
-					warm: o.warm, measure: o.measure, led: 1000, idle: o.idle, onZooKeeper: o.zookeeper, table: t, fillBytes: fillBytes, rate: o.rate}
+					warm: o.warm, measure: o.measure, led: 1000, idle: o.idle, onZooKeeper: o.zookeeper, table: t, fillBytes: fillBytes, rate: o.rate, settings: o.settings}
 				if !b.kind.IsApache() {
 					b.warm /= 5
 				}

@@ -56,6 +56,15 @@ func run() error {
 		zookeeper  = flag.Bool("zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
 		list       = flag.Bool("list", false, "list the scenarios and end")
 	)
+	settings := map[string]string{}
+	flag.Func("set", "with -cluster: KEY=VALUE for all brokers; may be repeated", func(text string) error {
+		key, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("it is not KEY=VALUE")
+		}
+		settings[key] = value
+		return nil
+	})
 	flag.Parse()
 	if *other == "" && strings.Contains(*brokers, string(otherBarnabas)) {
 		return fmt.Errorf("%s needs -other", otherBarnabas)
@@ -98,7 +107,7 @@ func run() error {
 		if *zookeeper {
 			kinds = slices.DeleteFunc(kinds, func(kind string) bool { return isFloor(peers.Kind(kind)) })
 		}
-		runClusters(cache, clusterOptions{*dir, kinds, wanted, *rounds, *warm, *measure, *partitions, *zookeeper, int64(*fill * 1e9), *rate}, &t)
+		runClusters(cache, clusterOptions{*dir, kinds, wanted, *rounds, *warm, *measure, *partitions, *zookeeper, int64(*fill * 1e9), *rate, settings}, &t)
 		t.print(os.Stdout)
 		return nil
 	}
