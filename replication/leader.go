@@ -111,6 +111,9 @@ func (l *leader) step(e event) (highWatermark int64, wish *proposal) {
 		if f == nil || e.asked.Before(f.left) {
 			return l.highWatermark, nil
 		}
+		if l.isBack(f, &e) {
+			f.caughtUp, f.fetched = time.Time{}, time.Time{}
+		}
 		f.noteFetch(&e)
 		if wish = l.expel(f, e.now); wish == nil {
 			wish = l.expand(f, e.now)
@@ -170,6 +173,13 @@ func (l *leader) follower(broker int32) *follower {
 		}
 	}
 	return nil
+}
+
+// isBack reports whether a follower outside the ISR fetches for the first time since it left the ISR, closed its
+// connection or registered again. It must then catch up anew, like a new replica. If it still counted as one that has kept
+// up, the high watermark would wait for all that it has to copy, for up to maxLag.
+func (l *leader) isBack(f *follower, e *event) bool {
+	return (f.proven < 0 || !f.hungUp.IsZero() || f.epoch != e.brokerEpoch) && !slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
 }
 
 // noteFetch notes that a follower has everything below the offset that it asks for, and when it last had the whole log.

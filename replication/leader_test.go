@@ -136,6 +136,28 @@ func TestLeader(t *testing.T) {
 			{removed(2, 1), 10, nil},
 			{event{kind: appended, now: at(2), logEnd: 12}, 12, nil},
 		}},
+		{"nor when it is back and far behind, until it has caught up once", testLeader(10, 10, 1, 1, 2), []step{
+			{fetch(1, 2, 10, 10), 10, nil},
+			{removed(2, 1), 10, nil},
+			{event{kind: appended, now: at(2), logEnd: 20}, 20, nil},
+			{fetch(3, 2, 10, 20), 20, nil},
+			{event{kind: appended, now: at(3), logEnd: 22}, 22, nil},
+			{fetch(4, 2, 20, 22), 22, nil},
+			{event{kind: appended, now: at(4), logEnd: 24}, 22, nil},
+			{fetch(5, 2, 22, 24), 22, []int32{1, 2}},
+		}},
+		{"nor for one that fetched while it stopped, and is back in a new registration with an empty disk", testLeader(10, 10, 1, 1), []step{
+			{event{kind: fetched, now: at(1), broker: 2, brokerEpoch: -1, offset: 10, logEnd: 10}, 10, nil},
+			{fetch(3, 2, 0, 10), 10, nil},
+			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
+		}},
+		{"or on a new connection", testLeader(10, 10, 1, 1), []step{
+			{fetch(1, 2, 10, 10), 10, []int32{1, 2}},
+			{event{kind: proposalRefused, now: at(1), partitionEpoch: 0}, 10, nil},
+			{event{kind: disconnected, now: at(2), broker: 2}, 10, nil},
+			{fetch(3, 2, 0, 10), 10, nil},
+			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
+		}},
 		{"a follower that lost committed records leaves the ISR", testLeader(10, 10, 1, 1, 2), []step{
 			{fetch(1, 2, 6, 10), 10, []int32{1}},
 		}},
