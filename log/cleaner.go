@@ -241,6 +241,9 @@ func sleepOrDone(ctx context.Context, d time.Duration) {
 func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 	filthiest, err := c.grabFilthiest()
 	if filthiest != nil {
+		filthiest = c.assessClaimed(filthiest)
+	}
+	if filthiest != nil {
 		err = errors.Join(err, c.compact(ctx, filthiest))
 	}
 	return filthiest != nil, errors.Join(err, c.deleteOldSegments(ctx))

@@ -106,3 +106,15 @@ func totalSize(segments []CleanableSegment) int64 {
 	}
 	return total
 }
+
+// assessClaimed assesses a log again after it has been claimed, because it may have been truncated until then. If the
+// log is no longer due or cannot be assessed, it is released and the result is nil. The next round reports an error.
+func (c *Cleaner) assessClaimed(old *logToClean) *logToClean {
+	checkpoint, hasCheckpoint := c.Checkpoint(old.log.DataDir(), old.partition)
+	l, err := assess(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())
+	if err != nil || !l.config.Compact || !l.isDue() {
+		c.release(old.partition)
+		return nil
+	}
+	return l
+}

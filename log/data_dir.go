@@ -57,7 +57,7 @@ type dataDir struct {
 	renamed               atomic.Bool // a log directory was renamed, and the rename is not synced yet
 	logCount              atomic.Int64
 
-	recoveryPointsAhead bool // the start found one above the end of its log; used only during the start
+	recoveryPointsAhead bool // the start found one above the end of its log, or a new gap; used only during the start
 
 	checkpointMu sync.Mutex // held while a checkpoint is written, so an older one never overwrites a newer one
 

@@ -45,6 +45,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	id := protocol.NewUUID()
 	future := m.newLog(tp, &location{dir: d, name: fmt.Sprintf("%v.%x%s", tp, id[:], futureSuffix), future: true})
 	future.SetConfig(current.Config())
+	future.comparedAt.Store(current.Truncations())
 	if err := d.forgetDeleted(tp); err != nil {
 		return nil, err
 	}
@@ -101,6 +102,14 @@ func (l *Log) divergesAt(current *Log) int64 {
 // TruncateDiverging removes from a future log the records that the current log no longer has. It must be called before
 // each step of filling the future log.
 func (l *Log) TruncateDiverging(current *Log) error {
+	truncations := current.Truncations()
+	if truncations != l.comparedAt.Load() && l.LatestEpoch() < 0 && l.LogEndOffset() > l.LogStartOffset() {
+		// Without leader epochs it is unknown where the logs diverge, so the copy begins again.
+		if err := l.TruncateFullyAndStartAt(current.LogStartOffset(), l.LeaderEpoch()); err != nil {
+			return err
+		}
+	}
+	l.comparedAt.Store(truncations)
 	for {
 		offset := min(l.divergesAt(current), current.LogEndOffset())
 		if offset >= l.LogEndOffset() {
@@ -204,7 +213,21 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 			m.opts.Logger.Warn("Cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
 		}
 	}
+	m.checkpointStartOf(future)
 	return future, m.retire(current, deleteSuffix)
+}
+
+// checkpointStartOf writes the start offset of a log that replaces another, unless its first segment begins there. It is
+// called before the other log is deleted: until then a start takes the offset from that log, see resolveDuplicates.
+func (m *Manager) checkpointStartOf(l *Log) {
+	if _, needed := logStartOf(l); !needed {
+		return
+	}
+	d := l.location.Load().dir
+	if err := m.writeCheckpoint(d, d.logStarts, logStartOf); err != nil {
+		d.logStartsChanged.Store(true)
+		d.warn("write a checkpoint", err)
+	}
 }
 
 // CheckpointSwapped writes the checkpoints of the data directory into which a log has been swapped. Until then only

@@ -85,7 +85,7 @@ func (r *logLoad) run() error {
 // .swap files.
 func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 	fsys := r.log.fs()
-	var swaps []string
+	var swaps, cleaned []string
 	minCleaned := int64(1<<63 - 1)
 	for _, f := range files {
 		name := f.Name()
@@ -101,7 +101,7 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 			if numbered {
 				minCleaned = min(minCleaned, base)
 			}
-			err = r.removeLeftover(name)
+			cleaned = append(cleaned, name)
 		case strings.HasSuffix(name, swapSuffix) && numbered:
 			swaps = append(swaps, name)
 		}
@@ -109,22 +109,14 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 			return false, err
 		}
 	}
-	if len(swaps) == 0 {
-		return false, nil
+	kept, err := r.undoSwaps(swaps, cleaned, minCleaned)
+	if err != nil || len(swaps) == 0 {
+		return false, err
 	}
 	r.recovered, r.compacted = true, true
 	low, high := int64(1<<63-1), int64(-1)
-	kept := swaps[:0]
-	for _, name := range swaps {
+	for _, name := range kept {
 		base, suffix, _ := parseSegmentName(name)
-		if base >= minCleaned {
-			// Part of a split of a segment that was not finished.
-			if err := removeIfExists(fsys, filepath.Join(r.dir, name)); err != nil {
-				return false, err
-			}
-			continue
-		}
-		kept = append(kept, name)
 		if suffix != logSuffix+swapSuffix {
 			continue
 		}
@@ -149,6 +141,29 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// undoSwaps removes the .swap files from the offset minCleaned on, which are incomplete, and returns the others. It
+// removes the .cleaned files last, because only they tell a start after another crash that a swap is incomplete.
+func (r *logLoad) undoSwaps(swaps, cleaned []string, minCleaned int64) (kept []string, err error) {
+	for _, name := range swaps {
+		if base, _, _ := parseSegmentName(name); base < minCleaned {
+			kept = append(kept, name)
+		} else if err := removeIfExists(r.log.fs(), filepath.Join(r.dir, name)); err != nil {
+			return nil, err
+		}
+	}
+	if len(kept) < len(swaps) {
+		if err := r.log.fs().SyncDir(r.dir); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range cleaned {
+		if err := r.removeLeftover(name); err != nil {
+			return nil, err
+		}
+	}
+	return kept, nil
 }
 
 // removeLeftover removes a file that is no longer needed. If that file alone cannot be removed, it is skipped.
@@ -349,6 +364,9 @@ func (r *logLoad) recoverSegments() (int64, error) {
 			}
 			r.segments = r.segments[: i+1 : i+1]
 			l.segments.Store(&r.segments)
+		} else if !last && next < limit && r.gapsBelow >= 0 && limit > r.recoveryPoint {
+			// The gap is no loss, and must not count as one after a power cut. A killed truncation leaves such gaps.
+			r.gapsBelow = max(r.gapsBelow, limit)
 		}
 	}
 	return end, nil
@@ -437,6 +455,9 @@ func (r *logLoad) lostPages(s *segment) bool {
 
 func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err error) {
 	r.recovered = true
+	if err := r.markUnindexed(s); err != nil {
+		return 0, 0, err
+	}
 	rec := segmentRecovery{log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.lostPages(s)}
 	switch {
 	case r.note == nil:

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"math"
+	"os"
 	"slices"
 )
 
@@ -38,6 +39,20 @@ func (r *logLoad) checkTxnIndexes() error {
 		}
 	}
 	return nil
+}
+
+// markUnindexed marks the transaction index of a segment as damaged if the segment's index files were deleted from
+// outside. Recovery creates the offset index first, so a start after a crash would not see that any file is missing.
+func (r *logLoad) markUnindexed(s *segment) error {
+	if r.recoveryPoint <= s.baseOffset || r.indexed[s.baseOffset] {
+		return nil
+	}
+	f, err := r.log.fs().OpenFile(s.path(r.dir, damagedTxnIndexSuffix), os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
+	return f.Close()
 }
 
 // syncRebuiltTxnIndexes syncs the transaction indexes that were rebuilt below the recovery point, because no flush

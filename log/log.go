@@ -150,6 +150,9 @@ type Log struct {
 	durablePos int64
 	cutAt      int64 // the log was last truncated to this offset, maybe into a batch
 
+	// comparedAt is the number of truncations that the current log had when this future log was last compared with it.
+	comparedAt atomic.Uint32
+
 	snapshotBytes int64 // appended since the newest producer snapshot
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.

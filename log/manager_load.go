@@ -88,14 +88,14 @@ func (m *Manager) load(ctx context.Context) error {
 }
 
 // findStaleEntries finds the entries of the recovery point checkpoint that would be wrong for records that are appended
-// from now on: those of logs that are not in the directory, and those above the end of their logs.
+// from now on: those of logs that are not in the directory, those above the end of their logs, and those that lack a gap.
 func (r *dirLoad) findStaleEntries() {
 	d := r.dir
 	d.deleted = make(map[protocol.TopicPartition]bool)
 	for tp, offset := range r.recoveryPoints {
 		if l := r.manager.logs[tp]; l == nil || l.location.Load().dir != d {
 			d.deleted[tp] = true
-		} else if offset > l.recoveryPoint.Load() {
+		} else if offset > l.recoveryPoint.Load() || r.gapsBelow != nil && l.gapsBelow.Load() > r.gapsBelow[tp] {
 			d.recoveryPointsAhead = true
 		}
 	}
@@ -244,6 +244,7 @@ func (r *dirLoad) loadOne(name string) {
 		_, load.compacted = r.compacted[tp]
 		if n, ok := r.notes[tp]; ok && suffix == "" {
 			load.note = &n
+			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}
 		err := load.checkNote().run()
 		if err != nil {
@@ -252,6 +253,11 @@ func (r *dirLoad) loadOne(name string) {
 		return err
 	})
 	if err != nil {
+		if suffix == "" && load.failed {
+			d.progress.keep(progressNote{partition: tp, base: baseFailed})
+		} else if suffix == "" && load.lostMemory {
+			d.progress.keep(progressNote{partition: tp, base: baseLostMemory})
+		}
 		r.leaveOut(l, err)
 		return
 	}

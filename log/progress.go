@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -41,7 +42,8 @@ type progressFile struct {
 	file   File
 	size   int64
 	buf    []byte
-	failed bool // nothing is noted any more
+	failed bool   // nothing is noted any more
+	kept   []byte // records with which each new file begins, see keep
 }
 
 const (
@@ -61,6 +63,13 @@ type progressNote struct {
 	noProducers  bool  // no producer was known
 	epochs       []EpochEntry
 }
+
+// Values of progressNote.base for a log that no start has checked since the page cache was lost, or since the directory
+// failed.
+const (
+	baseLostMemory = -2
+	baseFailed     = -3
+)
 
 // The number of leader epochs in a note, which holds the newest ones. Older epochs must already be in the log's own epoch
 // file, because recovery does not read the batches that the note covers.
@@ -220,6 +229,14 @@ func (p *progressFile) recovered() {
 	p.failed = false
 }
 
+// keep puts a note at the beginning of each new file. It is called during the start, for a log that could not be loaded.
+// The file that the start has read says the same until it is replaced.
+func (p *progressFile) keep(n progressNote) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.kept = n.append(p.kept)
+}
+
 // note adds a note for each of the logs. The first call begins a new file. Logs that are being truncated get no note
 // and are returned in skipped.
 func (p *progressFile) note(logs []*Log) (skipped []*Log, err error) {
@@ -281,7 +298,7 @@ func (p *progressFile) rewrite(logs iter.Seq[*Log]) error {
 }
 
 func (p *progressFile) rewriteLocked(records []byte) error {
-	b := append([]byte(progressMagic+p.bootID+"\n"), records...)
+	b := slices.Concat([]byte(progressMagic+p.bootID+"\n"), p.kept, records)
 	f, err := p.fs.OpenFile(p.path+".tmp", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
