@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,9 +26,30 @@ func (m *memory) counted(t *testing.T) (n int64) {
 	return n
 }
 
+// lockedMemory is a sink that the log's timer may write to.
+type lockedMemory struct {
+	mu sync.Mutex
+	memory
+}
+
+func (m *lockedMemory) Write(line []byte, done func(error)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.memory.Write(line, done)
+}
+
+// take returns the lines that were written since the last call.
+func (m *lockedMemory) take() *memory {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	taken := m.memory
+	m.lines = nil
+	return &taken
+}
+
 func TestFloodOfLoginsIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
+		m := &lockedMemory{}
 		l := New(Options{Sinks: []Sink{m}, FailClosed: true})
 		for range 1000 {
 			if err := l.Record(login); err != nil {
@@ -39,20 +61,21 @@ func TestFloodOfLoginsIsCounted(t *testing.T) {
 		for _, e := range others {
 			l.Note(e)
 		}
-		if want := allowanceEvents + len(others); len(m.lines) != want {
-			t.Errorf("%d lines, want %d", len(m.lines), want)
+		first := m.take()
+		if want := allowanceEvents + len(others); len(first.lines) != want {
+			t.Errorf("%d lines, want %d", len(first.lines), want)
 		}
 		time.Sleep(11 * time.Second)
 		synctest.Wait()
-		if n := m.counted(t); n != int64(1000+len(others)) {
+		if n := first.counted(t) + m.take().counted(t); n != int64(1000+len(others)) {
 			t.Errorf("after ten seconds %d events are counted", n)
 		}
-		m.lines = nil
 		for range 100 {
 			l.Note(login)
 		}
-		if l.Close(); len(m.lines) != 11+1 || m.counted(t) != 100 {
-			t.Errorf("eleven seconds later %d lines stand for %d logins of 100", len(m.lines), m.counted(t))
+		l.Close()
+		if last := m.take(); len(last.lines) != 11+1 || last.counted(t) != 100 {
+			t.Errorf("eleven seconds later %d lines stand for %d logins of 100", len(last.lines), last.counted(t))
 		}
 	})
 }
