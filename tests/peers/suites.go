@@ -112,7 +112,7 @@ func (c *Cache) LibrdkafkaTests() (string, error) {
 		if err := run(dir, "tar", "xzf", archive, "--strip-components=3", "package/deps/librdkafka"); err != nil {
 			return err
 		}
-		if err := run(dir, "./configure"); err != nil {
+		if err := run(dir, "./configure", "--disable-optimization"); err != nil { // the optimizer would take most of the time
 			return err
 		}
 		if err := run(dir, "nice", "-n", "10", "make", "-j1", "libs"); err != nil {
