@@ -30,7 +30,7 @@ func (r *dirLoad) findAbsent() {
 	}
 }
 
-// NoteAbsentDirs passes the ids of data directories that this broker had before and that are not in use now, because a
+// NoteAbsentDirs records the ids of data directories that this broker had before and that are not in use now, because a
 // disk is not mounted or log.dirs has changed.
 func (m *Manager) NoteAbsentDirs(ids []protocol.UUID) {
 	m.mu.Lock()

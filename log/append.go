@@ -33,7 +33,7 @@ func (l *Log) validate(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs
 	return nil
 }
 
-// refused returns the AppendInfo of an append that wrote nothing.
+// refused returns the AppendInfo for an append that wrote nothing.
 func (l *Log) refused() AppendInfo {
 	return AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: -1, MaxTimestamp: -1, LogStartOffset: l.LogStartOffset(), LeaderEpoch: -1}
 }
@@ -91,7 +91,7 @@ func (l *Log) mustSyncLocked(cfg *Config) bool {
 	return true
 }
 
-// noteEpochLocked notes that a batch at offset was written in a leader epoch.
+// noteEpochLocked records in the leader epoch cache that the batch at offset belongs to the given epoch.
 func (l *Log) noteEpochLocked(epoch int32, offset int64) error {
 	if epoch < 0 {
 		return nil
@@ -115,7 +115,7 @@ func (l *Log) commitLocked(producers *ProducerStateManager, endOffset int64) err
 	return nil
 }
 
-// activeTxnAppender is a log that adds aborted transactions to its active segment's index.
+// activeTxnAppender adapts a Log to [AbortedTxnAppender]: it writes to the transaction index of the active segment.
 type activeTxnAppender Log
 
 // AppendAbortedTxn implements [AbortedTxnAppender].
@@ -205,7 +205,7 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 type replicatedSet struct {
 	size         int
 	count        int
-	firstOffset  int64 // of the first batch; for magic 0 and 1, that batch's last offset
+	firstOffset  int64 // base offset of the first batch; for magic 0 and 1, that batch's last offset
 	lastOffset   int64
 	maxTimestamp int64
 	lastEpoch    int32

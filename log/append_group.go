@@ -4,7 +4,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// GroupAppend is one append of a group, with the arguments and the results of [Log.Append].
+// GroupAppend holds the arguments and results of one [Log.Append] within a call of [Log.AppendGroup].
 type GroupAppend struct {
 	Records []byte
 	Options AppendOptions
@@ -13,10 +13,10 @@ type GroupAppend struct {
 	Err  error
 
 	result    protocol.ValidateResult
-	appending bool // result is to be appended
+	appending bool // the records passed validation and there are batches to append
 }
 
-// maxGroupBytes is how much of a group is written at once.
+// maxGroupBytes limits the total size of the batches that are combined into one write.
 const maxGroupBytes = 64 << 10
 
 // AppendGroup appends the elements of group in order, with the same results as [Log.Append]. Batches that end up adjacent
@@ -188,7 +188,7 @@ func (w *groupWriter) exclusive(r *protocol.ValidateResult) bool {
 	return r.Header.IsTransactional() || r.Header.IsControl()
 }
 
-// joins reports whether a batch may be written together with those gathered. In doubt it returns false.
+// joins reports whether a batch can go into the same write as the batches gathered so far. If in doubt, it returns false.
 func (w *groupWriter) joins(r *protocol.ValidateResult) bool {
 	s, size := w.segment, int64(len(w.bytes)+len(r.Batches))
 	if size > maxGroupBytes || w.exclusive(r) || s.size.Load() == 0 {
@@ -217,7 +217,7 @@ func (w *groupWriter) gather(r *protocol.ValidateResult) {
 	w.end = r.LastOffset + 1
 }
 
-// write writes what is gathered.
+// write writes the gathered batches to the segment.
 func (w *groupWriter) write() error {
 	if w.gathered == 0 || w.writeErr != nil {
 		return w.writeErr

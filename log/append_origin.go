@@ -1,6 +1,6 @@
 package log
 
-// AppendOrigin says where a batch comes from, and so how much of it is checked.
+// AppendOrigin identifies the source of a batch. The source determines which checks the batch must pass.
 type AppendOrigin int8
 
 const (

@@ -10,8 +10,9 @@ import (
 )
 
 // startBackground starts the manager's goroutines: a flusher for each directory, one for all periodic tasks, and one for
-// the progress notes (see progressFile). The notes have their own goroutine so that a slow disk operation does not delay
-// them: after a kill, the next start must check everything written since the last note.
+// the progress notes, which record how far each log has been written (see progressFile). The notes have their own
+// goroutine so that a slow disk operation does not delay them: after a kill, the next start must check everything written
+// since the last note.
 func (m *Manager) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
@@ -33,7 +34,7 @@ func (m *Manager) startBackground() {
 // kill under load, a sync takes seconds and would hold up the syncs of the metadata store.
 const firstCheckpoint = 5 * time.Second
 
-// runBackground does each task at its interval, one after the other.
+// runBackground runs the periodic tasks, each at its own interval. Only one task runs at a time.
 func (m *Manager) runBackground(ctx context.Context) {
 	tasks := []struct {
 		every time.Duration
@@ -139,8 +140,8 @@ func (m *Manager) RunFlush() {
 }
 
 // RunUrgent does the work that should not wait for the next checkpoint. It finishes interrupted operations and retries
-// syncs that failed for lack of disk space or descriptors. It also writes the recovery point checkpoint if a log that is
-// not listed there yet has rolled a segment (see gaps.go).
+// syncs that failed for lack of disk space or descriptors. It also writes the recovery point checkpoint if a log that has
+// no entry in that checkpoint yet has rolled a segment (see gaps.go).
 func (m *Manager) RunUrgent() {
 	listed := true
 	for _, d := range m.dirs {
@@ -198,7 +199,8 @@ func (m *Manager) RunProgress() {
 	}
 }
 
-// writeOlderEpochs writes the leader epoch file before the unwritten epochs become too many for a progress note.
+// writeOlderEpochs writes the leader epoch file once it lacks more than half as many epochs as a progress note can hold.
+// Recovery needs every epoch to be either in that file or in the note.
 func (l *Log) writeOlderEpochs() error {
 	c := l.epochs.Load()
 	if c == nil || l.failure.Load() != nil || c.unwritten() <= progressEpochs/2 {
@@ -207,7 +209,7 @@ func (l *Log) writeOlderEpochs() error {
 	return c.write(l.fs(), l.Dir(), false)
 }
 
-// unsyncedIn iterates over the logs of a directory that have something to recover.
+// unsyncedIn iterates over the logs in d that have records above their recovery point.
 func (m *Manager) unsyncedIn(d *dataDir) func(yield func(*Log) bool) {
 	return func(yield func(*Log) bool) {
 		for _, l := range m.snapshot() {
@@ -228,8 +230,9 @@ func (l *Log) snapshotDue() bool {
 	return l.snapshotBytes >= snapshotEvery && l.producers != nil && !l.producers.IsEmpty()
 }
 
-// takeSnapshot writes a producer snapshot at the log end offset. The snapshot before it is kept too. A snapshot has
-// only the last batch of each producer, so a start that begins with the older one learns about more batches.
+// takeSnapshot writes a producer snapshot at the log end offset. The snapshot before it is kept too. A snapshot has only
+// the last batch of each producer, so recovery can detect more duplicates if it loads the older snapshot and replays the
+// log from there.
 func (l *Log) takeSnapshot() {
 	l.mu.Lock()
 	if l.producers == nil || l.Err() != nil {

@@ -69,8 +69,8 @@ func (m *Manager) writeCheckpoint(d *dataDir, file *CheckpointFile, offset func(
 	return err
 }
 
-// brokenOffsets returns the entries that a checkpoint had for logs that could not be loaded. They are kept because a
-// later start needs them when it can load the logs.
+// brokenOffsets returns the entries that the checkpoint file held at startup for logs that could not be loaded. The
+// entries are preserved because a later startup that can load those logs will need them.
 func (m *Manager) brokenOffsets(d *dataDir, file *CheckpointFile) (entries []PartitionOffset) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// batchHeader has the fields of a batch or legacy message that are needed to walk through a segment.
+// batchHeader holds the fields of a batch or legacy message that are needed to scan a segment.
 type batchHeader struct {
 	pos        int64
 	size       int64
@@ -84,12 +84,12 @@ type batchScanner struct {
 	file   File
 	path   string
 	end    int64 // file position at which the batches end
-	start  int64 // where the walk began
+	start  int64 // file position at which the scan started
 	next   int64 // where the next batch begins
 	window []byte
 	at     int64 // file position of the window
 	filled int
-	whole  bool // whole batches will be looked at, not only their headers
+	whole  bool // the caller reads whole batches, not only their headers
 	header batchHeader
 	batch  protocol.RecordBatch // the whole header, if header.magic is 2
 }
@@ -164,7 +164,7 @@ func (s *batchScanner) peek(pos int64) ([]byte, error) {
 	return s.window[from:min(int64(s.filled), from+headerPeekSize)], nil
 }
 
-// find walks to the first batch whose last offset is not below offset.
+// find advances to the first batch whose last offset is at or above offset, and reports whether there is one.
 func (s *batchScanner) find(offset int64) (bool, error) {
 	for {
 		ok, err := s.scan()

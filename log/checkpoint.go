@@ -42,7 +42,7 @@ type CheckpointFile struct {
 	mu   sync.Mutex // held while the file is written
 }
 
-// NewCheckpointFile names a file, which need not exist.
+// NewCheckpointFile returns a CheckpointFile for path. The file need not exist.
 func NewCheckpointFile(fsys FS, path string) *CheckpointFile {
 	return &CheckpointFile{fs: fsys, path: path}
 }
@@ -120,7 +120,7 @@ func AppendOffsetCheckpoint(dst []byte, entries []PartitionOffset) []byte {
 	return dst
 }
 
-// readCheckpointFile reads a file that need not exist.
+// readCheckpointFile returns the contents of a checkpoint file, or nil if the file does not exist.
 func readCheckpointFile(fsys FS, path string) ([]byte, error) {
 	b, err := readFile(fsys, path, checkpointMaxFileSize)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -192,7 +192,7 @@ func splitBlanks(fields [][]byte, line []byte) [][]byte {
 		}
 		if i > start || i == len(line) || start == 0 {
 			if len(fields) == cap(fields) {
-				return append(fields, nil) // too many; the caller counts
+				return append(fields, nil) // too many fields; the caller detects this by the length
 			}
 			fields = append(fields, line[start:i])
 		}

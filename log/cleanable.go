@@ -44,7 +44,7 @@ func (l *Log) LastRecordsOfProducers() map[int64]LastRecord {
 	return p.LastRecords()
 }
 
-// cleanableSegment is a segment as compaction sees it.
+// cleanableSegment implements [CleanableSegment] for a segment of a Log.
 type cleanableSegment struct {
 	log     *Log
 	segment *segment
@@ -164,8 +164,8 @@ func (c *cleanedSegment) path(suffix string) string {
 
 var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix}
 
-// remove removes the segment's files with an additional suffix. The .log file goes last, because a start must not find
-// index files without it.
+// remove deletes the segment's files whose names have the given extra suffix, such as .cleaned. The .log file is deleted
+// last, so that startup never finds the index files without it.
 func (c *cleanedSegment) remove(suffix string) error {
 	for _, s := range slices.Backward(segmentSuffixes) {
 		if err := removeIfExists(c.log.fs(), c.segment.path(c.dir, s)+suffix); err != nil {
@@ -232,8 +232,7 @@ func (c *cleanedSegment) Discard() error {
 	return cmp.Or(c.remove(cleanedSuffix), err)
 }
 
-// ReplaceSegments puts a cleaned and sealed segment in the place of the segments it was
-// made from.
+// ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them.
 func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) error {
 	c := cleaned.(*cleanedSegment)
 	l.mu.Lock()

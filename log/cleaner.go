@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CleanerOptions says how a [Cleaner] works. The zero value of a field means its default.
+// CleanerOptions configures a [Cleaner]. A zero field selects the default, which the field's comment gives last.
 type CleanerOptions struct {
 	Dirs              []string                    // data directories, for the checkpoints
 	Logs              iter.Seq[CleanableLog]      // yields all logs that exist at the time of the call; required
@@ -29,7 +29,7 @@ type CleanerOptions struct {
 	FS                FS                          // the operating system's files
 	Now               func() time.Time            // time.Now
 	Rand              func([]byte)                // fills in the secret of the key hash; crypto/rand
-	Logger            *slog.Logger                // discards
+	Logger            *slog.Logger                // by default, output is discarded
 	OnDirFailure      func(dir string, err error) // called for I/O errors in a data directory
 }
 
@@ -86,7 +86,7 @@ type cleanerSettings struct {
 	threads           int
 	dedupeBufferSize  int64
 	ioBufferSize      int
-	maxBytesPerSecond float64 // throttle has it too
+	maxBytesPerSecond float64 // also stored in Cleaner.throttle
 	backoff           time.Duration
 }
 
@@ -113,9 +113,9 @@ type cleanerDir struct {
 	unwritten atomic.Bool // the last write of the file has failed
 }
 
-// CleanerStatus is for metrics.
+// CleanerStatus describes the cleaner's recent activity, for metrics.
 type CleanerStatus struct {
-	LastRun            time.Time // when the logs were last assessed
+	LastRun            time.Time // when the cleaner last checked which logs need compaction
 	MaxDirtyRatio      float64   // of the dirtiest log at that time
 	MaxOverdue         time.Duration
 	UncleanableCount   int
@@ -178,7 +178,7 @@ func (c *Cleaner) Configure(opts CleanerOptions) error {
 	return nil
 }
 
-// Options returns the options in force.
+// Options returns the options currently in effect.
 func (c *Cleaner) Options() CleanerOptions {
 	o := c.opts
 	s, _ := c.current()
@@ -194,8 +194,7 @@ func (c *Cleaner) current() (cleanerSettings, <-chan struct{}) {
 	return c.settings, c.altered
 }
 
-// Run cleans until ctx is done, in as many goroutines as the settings say, and returns
-// when the last has stopped.
+// Run compacts logs in the configured number of goroutines until ctx is done. It returns after all of them have stopped.
 func (c *Cleaner) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		settings, altered := c.current()
@@ -249,8 +248,8 @@ func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 	return filthiest != nil, errors.Join(err, c.deleteOldSegments(ctx))
 }
 
-// grabFilthiest assesses all logs. Among those that are due for compaction, by dirty ratio or by age, it claims and
-// returns the one with the highest dirty ratio.
+// grabFilthiest checks how much there is to compact in each log. Among those that are due for compaction, by dirty ratio
+// or by age, it claims and returns the one with the highest dirty ratio.
 func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	nowMs := c.opts.Now().UnixMilli()
 	status := CleanerStatus{LastRun: c.opts.Now()}
@@ -315,7 +314,8 @@ func (c *Cleaner) hasUncleanable() bool {
 	return len(c.uncleanable) > 0
 }
 
-// mayClean reports whether a log may be worked on now, and returns its checkpoint.
+// mayClean reports whether the cleaner may work on a log now, and returns the log's first dirty offset from the
+// checkpoint.
 func (c *Cleaner) mayClean(log CleanableLog, tp protocol.TopicPartition) (checkpoint int64, hasCheckpoint, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -402,7 +402,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	switch {
 	case isDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
-	case isTemporary(err), isFull(err): // it is tried again
+	case isTemporary(err), isFull(err): // a later pass will retry
 	default:
 		c.markUncleanable(l.partition)
 	}
@@ -419,8 +419,8 @@ func (c *Cleaner) checkStopped(ctx context.Context, tp protocol.TopicPartition) 
 	return nil
 }
 
-// deleteOldSegments applies retention to the compacted logs. The manager does that for all others, and leaves these to
-// the cleaner, which may be replacing their segments.
+// deleteOldSegments applies retention to the compacted logs. The [Manager] applies retention to all other logs. It skips
+// the compacted ones because the cleaner may be replacing their segments at the same time.
 func (c *Cleaner) deleteOldSegments(ctx context.Context) error {
 	var errs []error
 	for log := range c.opts.Logs {

@@ -110,7 +110,7 @@ func (c *Cleaner) TruncateCheckpoint(dir string, tp protocol.TopicPartition, off
 	})
 }
 
-// RemoveCheckpoint forgets a partition that is deleted.
+// RemoveCheckpoint removes the checkpoint entry of a deleted partition.
 func (c *Cleaner) RemoveCheckpoint(dir string, tp protocol.TopicPartition) error {
 	return c.updateCheckpoints(dir, func(offsets map[protocol.TopicPartition]int64) bool {
 		delete(c.uncleanable, tp)
@@ -120,7 +120,7 @@ func (c *Cleaner) RemoveCheckpoint(dir string, tp protocol.TopicPartition) error
 	})
 }
 
-// MoveCheckpoint takes a partition's checkpoint to another data directory.
+// MoveCheckpoint moves a partition's checkpoint entry to another data directory.
 func (c *Cleaner) MoveCheckpoint(tp protocol.TopicPartition, fromDir, toDir string) error {
 	offset, ok := c.Checkpoint(fromDir, tp)
 	if !ok {

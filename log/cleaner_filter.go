@@ -13,7 +13,7 @@ import (
 type batchFilter struct {
 	offsets           *offsetMap
 	txns              *cleanedTransactions
-	lastRecords       map[int64]LastRecord // of active producers
+	lastRecords       map[int64]LastRecord // the batch to keep for each active producer, by producer id
 	nowMs             int64
 	deleteRetentionMs int64
 	keepLegacyDeletes bool  // keep tombstones of magic 0 and 1
@@ -21,7 +21,7 @@ type batchFilter struct {
 
 	records protocol.RecordsBuffer
 	builder protocol.BatchBuilder
-	kept    []uint64 // a bit for each record of the batch at hand
+	kept    []uint64 // bitmap of the records to keep in the current batch
 	legacy  legacyWriter
 	stats   *CleanStats
 }
@@ -39,8 +39,8 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 	if err != nil {
 		return dst, keptBatch{}, false, err
 	}
-	// A marker outlives the last batch of its transaction by delete.retention.ms, like a
-	// tombstone: a consumer in the middle of the transaction must still meet it.
+	// A marker is kept for delete.retention.ms after the last batch of its transaction is gone, like a tombstone. A
+	// consumer that has read part of the transaction must still see how it ended.
 	discardRecords := canDiscard
 	if h.IsControl() {
 		horizonMs, set := h.DeleteHorizon()
@@ -66,8 +66,8 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 	return dst, keptBatch{}, false, nil
 }
 
-// isLastOfProducer reports whether the batch must stay even if all its records can go. That is so if it holds the last
-// sequence of an active producer, or the marker with the epoch of an active producer that has no data batch.
+// isLastOfProducer reports whether the batch must stay even if all its records can be dropped. That is so if it holds the
+// last sequence of an active producer, or the marker with the epoch of an active producer that has no data batch.
 func (f *batchFilter) isLastOfProducer(h *protocol.RecordBatch) bool {
 	if !h.HasProducerID() {
 		return false
@@ -85,7 +85,7 @@ func (f *batchFilter) isLastOfProducer(h *protocol.RecordBatch) bool {
 // chosenRecords summarizes the records that choose selected. batchFilter.kept says which records they are.
 type chosenRecords struct {
 	total, count int
-	tombstones   bool // among the kept ones
+	tombstones   bool // at least one kept record is a tombstone
 	maxOffset    int64
 	maxTimestamp int64
 	oddMagic     bool // a record's magic is not its wrapper's (KAFKA-4298)

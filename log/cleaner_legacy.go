@@ -54,13 +54,13 @@ func (f *batchFilter) writeLegacy(dst []byte, h *protocol.RecordBatch, batch []b
 	return appendLegacyMessage(dst, h.Magic, last, attributes|byte(h.Codec()), maxTimestamp, nil, packed), nil
 }
 
-// appendLegacyMessage appends one message: offset 8, size 4, CRC-32 4, magic 1,
-// attributes 1, timestamp 8 in magic 1, key and value with their lengths of 4.
+// appendLegacyMessage appends one message. Its fields, with their sizes in bytes, are: offset (8), size (4), CRC-32 (4),
+// magic (1), attributes (1), timestamp (8, magic 1 only), key and value (each after a 4-byte length).
 func appendLegacyMessage(dst []byte, magic int8, offset int64, attributes byte, timestamp int64, key, value []byte) []byte {
 	be := binary.BigEndian
 	start := len(dst)
 	dst = be.AppendUint64(dst, uint64(offset))
-	dst = be.AppendUint64(dst, 0) // size and checksum, below
+	dst = be.AppendUint64(dst, 0) // placeholder for the size and checksum, filled in below
 	dst = append(dst, byte(magic), attributes)
 	if magic > 0 {
 		dst = be.AppendUint64(dst, uint64(timestamp))

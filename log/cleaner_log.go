@@ -33,10 +33,10 @@ type CleanableLog interface {
 	// Leftovers of an earlier attempt are overwritten.
 	NewCleanedSegment(baseOffset int64) (CleanedSegment, error)
 
-	// ReplaceSegments puts a cleaned and sealed segment in the place of the segments it
-	// was made from: its files are renamed to .swap, the old ones to .deleted, the .swap
-	// ones to their final names, so that recovery can finish or undo after a crash at any
-	// point. It fails if any of the old segments is no longer part of the log.
+	// ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them. It renames the
+	// new files to .swap, then the old files to .deleted, and then the .swap files to their final names. This order lets
+	// recovery finish or undo the replacement after a crash at any point. ReplaceSegments fails if any of the old segments
+	// is no longer part of the log.
 	ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) error
 
 	// DeleteOldSegments applies retention, and removes what lies below the log start
@@ -53,8 +53,8 @@ type CleanableSegment interface {
 	TimeIndexSize() int64
 	LastModified() time.Time
 
-	// LargestTimestamp is the largest of the segment's records, or its modification time
-	// in milliseconds if it has no timestamps.
+	// LargestTimestamp returns the largest timestamp among the segment's records or, if they have no timestamps, the
+	// segment's modification time in milliseconds.
 	LargestTimestamp() (int64, error)
 	// FirstBatchTimestamp is the max timestamp of the first batch, or -1.
 	FirstBatchTimestamp() (int64, error)
@@ -63,7 +63,7 @@ type CleanableSegment interface {
 	// PositionBefore uses the offset index to find a file position at which a batch begins. All batches before that
 	// position have offsets below offset.
 	PositionBefore(offset int64) (int64, error)
-	// ReadAt reads the file of batches.
+	// ReadAt reads from the segment's .log file.
 	ReadAt(p []byte, pos int64) (int, error)
 }
 

@@ -19,7 +19,7 @@ type CleanStats struct {
 	RecordsKept    int64
 	InvalidRecords int64 // without a key; they are dropped
 	Keys           int   // in the offset map
-	MapFull        bool  // the dirty part did not fit the map; the next pass goes on
+	MapFull        bool  // the dirty part did not fit into the map; the next pass handles the rest
 }
 
 // cleanerPass is one compaction of one log. Its memory, mostly the offset map, is allocated for the pass and freed
@@ -242,7 +242,7 @@ func (p *cleanerPass) groupSegments(segments []CleanableSegment) [][]CleanableSe
 	return groups
 }
 
-// cleanGroup rewrites segments into one and puts that in their place.
+// cleanGroup compacts a group of segments into one new segment, which then replaces them.
 func (p *cleanerPass) cleanGroup(group []CleanableSegment, txns *cleanedTransactions, legacyHorizonMs int64) (err error) {
 	cleaned, err := p.log.NewCleanedSegment(group[0].BaseOffset())
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// logToClean is a log and how much there is to compact in it.
+// logToClean is a candidate for compaction: a log, with the range and size of its dirty part.
 type logToClean struct {
 	log                    CleanableLog
 	config                 *Config
@@ -21,7 +21,7 @@ type logToClean struct {
 
 func (l *logToClean) totalBytes() int64 { return l.cleanBytes + l.cleanableBytes }
 
-// ratio is the part of the bytes that is dirty.
+// ratio returns the dirty ratio: the cleanable bytes as a fraction of the clean and cleanable bytes together.
 func (l *logToClean) ratio() float64 {
 	if l.totalBytes() == 0 {
 		return 0

@@ -12,8 +12,8 @@ import (
 type cleanedTransactions struct {
 	index AbortedTxnAppender // of the cleaned segment; nil while the offset map is built
 
-	aborted []AbortedTxn          // not reached yet, sorted by descending first offset
-	ongoing map[int64]*ongoingTxn // aborted ones that have begun, by producer id
+	aborted []AbortedTxn          // aborted transactions that the scan has not reached, by descending first offset
+	ongoing map[int64]*ongoingTxn // aborted transactions that the scan is in the middle of, by producer id
 	// committed has the producers that are in the middle of a transaction that is not aborted: the scan has seen one of
 	// its batches, but not its marker yet.
 	committed map[int64]struct{}
@@ -21,7 +21,7 @@ type cleanedTransactions struct {
 
 type ongoingTxn struct {
 	txn  AbortedTxn
-	seen bool // a batch of it is still in the log
+	seen bool // the scan has found a batch of this transaction
 }
 
 func newCleanedTransactions() *cleanedTransactions {
@@ -45,7 +45,7 @@ func (c *cleanedTransactions) beginUpTo(offset int64) {
 	}
 }
 
-// onBatch is called for each batch of the walk. It reports whether the batch can be dropped with all its records: a
+// onBatch is called for each batch, in log order. It reports whether the batch can be dropped with all its records: a
 // batch of an aborted transaction, or a marker whose transaction has no batch left.
 func (c *cleanedTransactions) onBatch(h *protocol.RecordBatch, batch []byte) (canDiscard bool, err error) {
 	c.beginUpTo(h.LastOffset())

@@ -72,7 +72,7 @@ func DefaultConfig() *Config {
 	}
 }
 
-// CompressionLevelDefault asks for the codec's own default level.
+// CompressionLevelDefault selects the codec's own default level.
 const CompressionLevelDefault = math.MinInt32
 
 // rollAge returns the age at which a segment is rolled. Only segments that are no longer appended to can be compacted,
@@ -84,13 +84,13 @@ func (c *Config) rollAge() time.Duration {
 	return c.SegmentAge
 }
 
-// Durability is barnabas.durable: whether records are acknowledged only when they are on the disk. Package replication
-// follows it, because logs do not know of other replicas.
+// Durability is the value of the setting barnabas.durable, which decides whether records must be synced to disk before
+// they are acknowledged. Package replication enforces it, because a log knows nothing about other replicas.
 type Durability uint8
 
 // The values of barnabas.durable.
 const (
-	DurableOff  Durability = iota // only as flush.messages demands
-	DurableAuto                   // while no other replica is in sync
-	DurableOn                     // always, on every replica
+	DurableOff  Durability = iota // sync only as flush.messages requires
+	DurableAuto                   // sync while no other replica is in the ISR
+	DurableOn                     // always sync, on every replica
 )

@@ -30,7 +30,7 @@ const (
 type dataDir struct {
 	path    string
 	manager *Manager
-	lock    io.Closer // nil if the directory is offline since the start
+	lock    io.Closer // nil if the directory has been offline since startup
 	id      protocol.UUID
 	meta    MetaProperties // as it is on disk; without DirectoryID if the file is missing
 
@@ -46,7 +46,7 @@ type dataDir struct {
 	deletions      deletions
 	space          diskSpace
 	unfinished     unfinishedLogs
-	warnedMs       atomic.Int64 // when warn last logged an error
+	warnedMs       atomic.Int64 // when the warn method last logged an error
 
 	failure               atomic.Pointer[StorageError] // why it is offline, or nil
 	recoveryPointsChanged atomic.Bool
@@ -67,7 +67,7 @@ type dataDir struct {
 	deletedAny bool // partitions were deleted, but it is unknown which, as after a kill
 
 	dirtyMu sync.Mutex
-	dirty   []*Log // logs that have changed since the last progress note
+	dirty   []*Log // logs that have changed since their progress was last recorded, see progressFile
 }
 
 func newDataDir(m *Manager, path string) *dataDir {
@@ -133,7 +133,7 @@ func (d *dataDir) warn(op string, err error) {
 	d.manager.opts.Logger.Warn("Something failed in a data directory and will be tried again", "dir", d.path, "operation", op, "err", err)
 }
 
-// markDirty puts the log on the list of logs for the next progress note.
+// markDirty queues the log so that the next [Manager.RunProgress] records how far it has been written.
 func (d *dataDir) markDirty(l *Log) {
 	if l.dirty.Swap(true) {
 		return
@@ -175,7 +175,7 @@ func (d *dataDir) forgetDeleted(tp protocol.TopicPartition) error {
 	return nil
 }
 
-// takeDirty returns the list of logs for the next progress note and empties it.
+// takeDirty returns the logs that markDirty has queued, and empties the queue.
 func (d *dataDir) takeDirty() []*Log {
 	d.dirtyMu.Lock()
 	defer d.dirtyMu.Unlock()
@@ -215,7 +215,7 @@ func (d *dataDir) open() error {
 	return nil
 }
 
-// InUseError says that another process works on a data directory.
+// InUseError reports that another process holds the lock on a data directory.
 type InUseError struct{ Dir string }
 
 func (e *InUseError) Error() string {
@@ -229,7 +229,7 @@ func (d *dataDir) noteWatermark() {
 	}
 }
 
-// unlock lets another process have the directory.
+// unlock releases the directory's file lock, so that another process can use the directory.
 func (d *dataDir) unlock() {
 	if d.lock != nil {
 		d.lock.Close()

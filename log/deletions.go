@@ -41,7 +41,7 @@ func (d *deletions) next() (time.Time, bool) {
 	return next, len(d.waiting) > 0
 }
 
-// deletionRetry is how long a file that could not be removed is left alone.
+// deletionRetry is the delay before a failed removal is retried.
 const deletionRetry = time.Minute
 
 // run removes the files that are due. It removes one at a time, because removing a large file keeps the file system busy

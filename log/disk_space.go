@@ -8,14 +8,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// DiskFullError says that a data directory takes no records because there is no room for
-// them. Reads go on, and writes resume when there is room. It unwraps to KAFKA_STORAGE_ERROR,
-// which clients retry.
+// DiskFullError reports that a data directory rejects appends because its disk is full. Reads still work, and appends
+// resume once space is available. It unwraps to KAFKA_STORAGE_ERROR, which clients retry.
 type DiskFullError struct {
 	Dir    string
 	Usable int64 // bytes free
-	Needed int64 // bytes that must be free for records to be taken
-	Err    error // of the write that failed; nil if there is some room left, but less than Needed
+	Needed int64 // bytes that must be free for appends to be accepted
+	Err    error // the error of the failed write; nil if no write failed but less than Needed is free
 }
 
 func (e *DiskFullError) Error() string {
@@ -57,7 +56,7 @@ func (d *dataDir) refuse(origin AppendOrigin) error {
 	return r
 }
 
-// noteFull notes that there was no room for a write.
+// noteFull records that a write failed for lack of space, so that further appends are refused.
 func (d *dataDir) noteFull(err error) {
 	d.space.tryAtMs.Store(d.manager.nowMs() + fullRetryMs)
 	_, usable := d.usage()
@@ -67,7 +66,8 @@ func (d *dataDir) noteFull(err error) {
 	}
 }
 
-// noteWritten is called after a write while records are refused.
+// noteWritten is called after a successful write. If appends are being refused because an earlier write failed, it checks
+// whether they can be accepted again.
 func (d *dataDir) noteWritten() {
 	if r := d.space.refusal.Load(); r != nil && r.Err != nil {
 		d.updateSpace(r)
@@ -98,7 +98,7 @@ func (d *dataDir) updateSpace(before *DiskFullError) {
 	}
 }
 
-// usage is how many bytes the directory's file system has and how many are free, -1 if unknown.
+// usage returns the size and the free space of the directory's file system in bytes, or -1 for both if unknown.
 func (d *dataDir) usage() (total, usable int64) {
 	if s, ok := d.manager.opts.FS.(interface {
 		Usage(string) (int64, int64, error)
@@ -110,8 +110,7 @@ func (d *dataDir) usage() (total, usable int64) {
 	return -1, -1
 }
 
-// Usage says how many bytes the file system that holds name has, and how many of them we may
-// still use.
+// Usage returns the size of the file system that contains name, and the space available to this process, in bytes.
 func (OS) Usage(name string) (total, usable int64, err error) {
 	return platform.DiskSpace(name)
 }

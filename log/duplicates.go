@@ -9,11 +9,12 @@ import (
 
 // duplicateLogs are two logs of the same partition, found at startup. This happens if the broker is killed between the two
 // renames of a move between data directories, or if a data directory was offline while its replica was moved. The log with
-// the later leader epoch is kept or, if the epochs are equal, the longer one. The other is set aside as a stray, or
-// deleted if it is known to hold the same records.
+// the later leader epoch is kept or, if the epochs are equal, the longer one. The other is renamed with the suffix -stray,
+// or deleted if it is known to hold the same records.
 type duplicateLogs struct{ first, second *Log }
 
-// resolveDuplicates is called at the end of the start, before the logs are used.
+// resolveDuplicates keeps one log of each pair in m.duplicates and retires the other. It runs at the end of startup,
+// before the logs are used.
 func (m *Manager) resolveDuplicates() {
 	for _, d := range m.duplicates {
 		kept, other, suffix := d.resolve()

@@ -25,7 +25,7 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(fr
 			limit, size = segments[i+1].baseOffset, s.size.Load()
 		}
 		if next >= end {
-			return nil // it has been truncated
+			return nil // the log was truncated during the scan
 		}
 		if size == 0 {
 			next = limit
@@ -49,7 +49,7 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(fr
 	return nil
 }
 
-// batchWalk goes through one segment's file from its beginning.
+// batchWalk scans one segment's file from the start, verifying checksums and skipping damaged parts.
 type batchWalk struct {
 	file File
 	path string
@@ -147,7 +147,7 @@ func (w *batchWalk) batch(pos int64) (batch []byte, last int64, err error) {
 	return batch, h.lastOffset, nil
 }
 
-// bytes returns n bytes of the file from pos on.
+// bytes returns n bytes of the file, starting at pos.
 func (w *batchWalk) bytes(pos, n int64) ([]byte, error) {
 	if from := pos - w.at; from >= 0 && from+n <= int64(len(w.window)) {
 		return w.window[from : from+n], nil

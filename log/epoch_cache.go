@@ -28,7 +28,7 @@ type LeaderEpochCache struct {
 	entries atomic.Pointer[[]EpochEntry] // never changed in place; nil if there are none
 	flushMu sync.Mutex                   // held while the file is written
 	flushed *[]EpochEntry                // what the file holds; guarded by flushMu
-	pending bool                         // the file may be in the page cache alone; guarded by flushMu
+	pending bool                         // the file may not have been synced yet; guarded by flushMu
 	retired bool                         // no more writes: the file's name may belong to another log now
 }
 
@@ -82,8 +82,8 @@ func appendEpochs(dst []byte, entries []EpochEntry) []byte {
 // Flush writes the file in dir if it is not up to date, and waits for the disk.
 func (c *LeaderEpochCache) Flush(fsys FS, dir string) error { return c.write(fsys, dir, true) }
 
-// write is Flush. Without sync it does not wait for the disk. A power cut can then leave an empty file, until the caller
-// syncs the whole file system or calls Flush.
+// write implements Flush. If sync is false, it does not sync the file. A power cut can then leave an empty file, until the
+// caller syncs the whole file system or calls Flush.
 func (c *LeaderEpochCache) write(fsys FS, dir string, sync bool) error {
 	c.flushMu.Lock()
 	defer c.flushMu.Unlock()
@@ -132,9 +132,10 @@ func (c *LeaderEpochCache) set(entries []EpochEntry) {
 	c.entries.Store(&entries)
 }
 
-// Assign records that a batch at an offset is of an epoch. If the epoch is known to begin earlier, its beginning stays.
-// Assign removes the entries that contradict the new one: later epochs, and epochs that begin at the offset or after it.
-// It reports whether anything changed. Most calls repeat the newest epoch and cost one load.
+// Assign records that the batch at startOffset belongs to the given epoch. If the epoch already has a lower start offset,
+// it keeps that one. Assign removes the entries that contradict the new one: later epochs, and epochs that begin at the
+// offset or after it. It reports whether anything changed. Most calls repeat the newest epoch and cost only one atomic
+// load.
 //
 // A follower assigns the epochs of all batches of a fetch before it writes them. If the write fails, it fetches the same
 // batches and assigns their epochs again, the older ones first.
@@ -162,8 +163,8 @@ func (c *LeaderEpochCache) assign(e EpochEntry) bool {
 	return true
 }
 
-// found records the leader epoch of a batch that recovery has found in the log. If the cache has another epoch for the
-// batch's offset, the entries from there on are out of date and are removed.
+// found records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
+// batch's offset, the entries at and after that offset are out of date and are removed.
 func (c *LeaderEpochCache) found(epoch int32, baseOffset int64) {
 	if latest, ok := c.Latest(); epoch < 0 || ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset {
 		return
@@ -177,7 +178,8 @@ func (c *LeaderEpochCache) found(epoch int32, baseOffset int64) {
 	}
 }
 
-// replace replaces the cached entries from the beginning of the first new entry up to endOffset.
+// replace substitutes the given entries for the cached ones in the offset range that starts at the first given entry and
+// ends before endOffset.
 func (c *LeaderEpochCache) replace(entries []EpochEntry, endOffset int64) {
 	if len(entries) == 0 {
 		return

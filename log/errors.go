@@ -24,8 +24,8 @@ var ErrUnknownLog = errors.New("no such log")
 type OffsetOutOfRangeError struct {
 	Partition protocol.TopicPartition
 	Asked     int64
-	LogStart  int64 // the first offset that may be asked for
-	End       int64 // the last offset that may be asked for
+	LogStart  int64 // the lowest valid offset
+	End       int64 // the highest valid offset
 }
 
 func (e *OffsetOutOfRangeError) Error() string {
@@ -39,8 +39,8 @@ func (e *OffsetOutOfRangeError) Unwrap() error { return protocol.ErrOffsetOutOfR
 // log. It unwraps to OFFSET_OUT_OF_RANGE.
 type OutOfOrderOffsetsError struct {
 	Partition protocol.TopicPartition
-	First     int64 // base offset of the first batch that came
-	LogEnd    int64 // what it should have been at least
+	First     int64 // base offset of the first batch received
+	LogEnd    int64 // the log end offset, which First must not be below
 }
 
 func (e *OutOfOrderOffsetsError) Error() string {
@@ -105,7 +105,7 @@ func isOneOf(err error, codes ...error) bool {
 	return false
 }
 
-// syncError is an error of a sync, whatever the system's code is.
+// syncError marks an error as coming from a sync. Such an error counts as a disk error regardless of its error code.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return e.err.Error() }
@@ -113,7 +113,7 @@ func (e *syncError) Error() string { return e.err.Error() }
 // Unwrap returns the system's error.
 func (e *syncError) Unwrap() error { return e.err }
 
-// unfinishedError says that an operation was given up half done, so that the log in memory and the log on the disk
+// unfinishedError says that an operation was abandoned partway through, so that the log in memory and the log on the disk
 // differ.
 type unfinishedError struct{ err error }
 

@@ -2,7 +2,7 @@ package log
 
 import "golang.org/x/sys/windows"
 
-// Windows has numbers of its own for what other systems report as EIO, EMFILE, ENOSPC and so on.
+// Windows has its own error codes for what other systems report as EIO, EMFILE, ENOSPC and so on.
 var (
 	diskErrors = []error{
 		windows.ERROR_CRC, windows.ERROR_SEEK, windows.ERROR_SECTOR_NOT_FOUND, windows.ERROR_NOT_READY, windows.ERROR_WRITE_PROTECT, windows.ERROR_IO_DEVICE,

@@ -16,7 +16,8 @@ func (l *Log) Flush() error {
 	return nil
 }
 
-// flushTo is Flush up to an offset. It holds mu only to read the state and to record the result.
+// flushTo is like Flush, but only for the records below offset. It holds mu only to read the state and to record the
+// result.
 func (l *Log) flushTo(offset int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -102,7 +103,7 @@ func (l *Log) gone(s *segment) bool {
 	return i < 0 || segments[i] != s
 }
 
-// syncSegment makes the batches of a segment durable, and, if asked, its indexes.
+// syncSegment syncs a segment's .log file and, if the argument indexes is true, its index files too.
 func (l *Log) syncSegment(s *segment, indexes bool) error {
 	if s.size.Load() == 0 {
 		return nil
@@ -150,7 +151,7 @@ func syncIfExists(fsys FS, path string) error {
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
 
-// durableWaiters are the calls of WaitDurable that have not been answered.
+// durableWaiters holds the WaitDurable calls whose callbacks have not run yet.
 type durableWaiters struct {
 	waiting []durableWaiter // in no order
 }
@@ -200,8 +201,8 @@ func (l *Log) raiseDurableLocked(offset int64) {
 	}
 }
 
-// takeDurableWaiters removes and returns the waiters whose offset is durable, or all waiters if the sync failed. again
-// reports whether there are others left.
+// takeDurableWaiters removes and returns the waiters whose offset is durable, or all waiters if the sync failed. The
+// result again is true if some waiters remain.
 func (l *Log) takeDurableWaiters(failed bool) (taken []durableWaiter, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -231,8 +232,8 @@ func (l *Log) takeWaitersLocked(which func(durableWaiter) bool) (taken []durable
 	return taken
 }
 
-// succeedBy prepares the log to be replaced by next. From now on appends and truncations are refused, the durable
-// offset does not rise, and the waiters for it get no answer from this log: Manager.retire moves them to next.
+// succeedBy prepares the log to be replaced by next. From now on appends and truncations are refused, the durable offset
+// does not rise, and this log does not call its WaitDurable callbacks: Manager.retire moves them to the new log.
 func (l *Log) succeedBy(next *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

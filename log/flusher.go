@@ -7,7 +7,8 @@ import (
 
 // flusher syncs the logs of one data directory in the background: rolled segments, and batches whose acknowledgement waits
 // for a sync. One goroutine collects the requests and writes as many of the batches as possible to the directory's
-// journal. The remaining logs are synced in parallel, because the file system commits concurrent syncs together.
+// [journal], where one sync makes the batches of many logs durable. The remaining logs are synced in parallel, because the
+// file system commits concurrent syncs together.
 type flusher struct {
 	dir *dataDir
 
@@ -30,7 +31,7 @@ func newFlusher(d *dataDir) *flusher {
 	return &flusher{dir: d, flush: make(map[*Log]int64), soon: make(map[*Log]bool), wake: make(chan struct{}, 1), slots: make(chan struct{}, flusherParallel)}
 }
 
-// flushTo asks for a flush of a log up to an offset.
+// flushTo requests a background flush of l up to offset.
 func (f *flusher) flushTo(l *Log, offset int64) {
 	f.mu.Lock()
 	f.flush[l] = max(f.flush[l], offset)
@@ -38,7 +39,7 @@ func (f *flusher) flushTo(l *Log, offset int64) {
 	f.signal()
 }
 
-// syncSoon asks for a sync of what the log has now. The caller may hold the log's mu.
+// syncSoon requests a background sync of everything appended to l so far. The caller may hold the log's mu.
 func (f *flusher) syncSoon(l *Log) {
 	f.mu.Lock()
 	f.soon[l] = true
@@ -46,7 +47,7 @@ func (f *flusher) syncSoon(l *Log) {
 	f.signal()
 }
 
-// sync asks for a sync of the log's batches, for which calls of WaitDurable are waiting.
+// sync requests a sync of the log's batches on behalf of its pending WaitDurable calls.
 func (f *flusher) sync(l *Log) {
 	f.mu.Lock()
 	closed := f.closed
@@ -178,7 +179,7 @@ func (f *flusher) tryLater(l *Log, err error) bool {
 	return true
 }
 
-// retry asks again for the flushes that failed.
+// retry queues the flushes that tryLater has postponed.
 func (f *flusher) retry() {
 	f.mu.Lock()
 	later := f.later

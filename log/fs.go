@@ -24,7 +24,7 @@ type FS interface {
 	MkdirAll(name string, perm fs.FileMode) error
 	Stat(name string) (fs.FileInfo, error)
 	ReadDir(name string) ([]fs.DirEntry, error)
-	// SetModTime stamps a file as last modified at a time.
+	// SetModTime sets a file's modification time.
 	SetModTime(name string, modified time.Time) error
 	// SyncDir makes the creations, renames and removals in a directory durable.
 	SyncDir(name string) error

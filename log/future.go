@@ -11,14 +11,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CreateFuture creates the log that will replace the current one, in another data directory (a path or a directory
-// id). The new log is empty and begins at the start offset of the current one; the caller fills it with
-// [Log.AppendAsFollower]. If the partition has a future log already, also one from before a restart, that log is
-// continued if it is a copy of the current one in the same directory.
+// CreateFuture creates a future log, that is, a log that will replace the current one, in another data directory (a path
+// or a directory id). The new log is empty and begins at the start offset of the current one; the caller fills it with
+// [Log.AppendAsFollower]. If the partition has a future log already, even one from before a restart, that log is reused,
+// provided that it is in the requested directory and is a copy of the current log.
 //
-// A partition is not compacted while it has a future log. Otherwise the future log could keep records that compaction
-// has removed from the current one, while the cleaner's checkpoint says that they are gone: their tombstones would
-// expire, and deleted keys would come back.
+// A partition is not compacted while it has a future log. Otherwise the future log could keep records that compaction has
+// removed from the current one, while the cleaner's checkpoint says that they are gone: their tombstones would expire, and
+// deleted keys would come back.
 func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, error) {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -65,7 +65,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	return future, nil
 }
 
-// continues reports whether this future log can be continued in order to move current to d.
+// continues reports whether the existing future log l can be reused for moving the log current to the data directory d.
 func (l *Log) continues(current *Log, d *dataDir) bool {
 	return l.Err() == nil && l.location.Load().dir == d && l.TopicID() == current.TopicID() && l.LogEndOffset() <= current.LogEndOffset()
 }

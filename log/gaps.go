@@ -14,21 +14,22 @@ import (
 // a loss is possible because a power cut can remove all of an unsynced segment, or its tail exactly at a batch boundary,
 // and yet keep the next segment.
 //
-// Some gaps are not losses. Compaction leaves gaps, but only below the recovery point: everything up to there is
-// synced before compaction begins, see [Log.SyncForCompaction]. A few other gaps can lie above the recovery point, but
-// only below [Log.gapsBelow]. The recovery point checkpoint has gapsBelow in an entry of its own while it is needed.
+// Some gaps are not losses. Compaction leaves gaps, but only below the recovery point: everything up to there is synced
+// before compaction begins, see [Log.SyncForCompaction]. A few other gaps can lie above the recovery point, but only below
+// [Log.gapsBelow]. While gapsBelow is above the recovery point, it is stored as an extra entry in the recovery point
+// checkpoint.
 //
-// Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that
-// are not synced. Their checkpoint has no checksumEntry. Then a start cannot tell whether a gap is a loss, and accepts
-// it, except for an empty segment that compaction cannot have left (see isLost). The same holds for a log that is not
-// in the checkpoint, because the log may have been moved here by hand. Apache Kafka ignores our entries and drops them
-// when it writes the file. The checksum covers all other entries: if one of them were damaged, gaps that are not
-// losses would seem to lie above the recovery point.
+// Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are
+// not synced. Their checkpoint has no checksumEntry. In that case recovery cannot tell whether a gap is a loss, and
+// accepts it, except for an empty segment that compaction cannot have left (see isLost). The same holds for a log that is
+// not in the checkpoint, because the log may have been moved here by hand. Apache Kafka ignores our entries and drops them
+// when it writes the file. The checksum covers all other entries: if one of them were damaged, gaps that are not losses
+// would seem to lie above the recovery point.
 
 // Names of this program's own checkpoint entries. They contain a colon, so they cannot clash with a topic name.
 const (
 	ownEntries = "barnabas:"
-	gapsPrefix = ownEntries + "gaps-below:" // the topic follows
+	gapsPrefix = ownEntries + "gaps-below:" // followed by the topic name
 )
 
 var checksumEntry = protocol.TopicPartition{Topic: ownEntries + "checksum"}
@@ -43,8 +44,8 @@ func checksumOf(entries []PartitionOffset) int64 {
 }
 
 // writtenByOthers reports whether another program wrote the recovery point checkpoint. That program may have changed the
-// logs too, which makes the progress notes and the journal stale. Both are valid only if this program was the last to
-// write the recovery points. See [dataDir.claim].
+// logs too, which makes this program's [progressFile] and [journal] stale. Both are valid only if this program was the
+// last to write the recovery points. See [dataDir.claim].
 func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	_, ours := recoveryPoints[checksumEntry]
 	return !ours && len(recoveryPoints) > 0
@@ -78,9 +79,9 @@ func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[p
 	return gapsBelow
 }
 
-// gapEntries returns the checkpoint entries for the logs of a directory that may have gaps above their recovery
-// points. It must be called before the recovery points are read: an entry may be missing only if the checkpoint gets a
-// recovery point that is not below gapsBelow.
+// gapEntries returns the checkpoint entries for the logs of a directory that may have gaps above their recovery points. It
+// must be called before the recovery points are read. Otherwise a flush in between could cause a log's entry to be omitted
+// while the checkpoint still gets the old recovery point, which is below gapsBelow.
 func (m *Manager) gapEntries(d *dataDir) (entries []PartitionOffset) {
 	gaps := make(map[protocol.TopicPartition]int64)
 	m.mu.RLock()
@@ -124,7 +125,8 @@ func (l *Log) SyncForCompaction(offset int64) error {
 	return nil
 }
 
-// nextBaseLocked returns the base offset of the segment that follows the active one and gets batches up to lastOffset.
+// nextBaseLocked returns the base offset for a new segment that follows the active one and must be able to hold offsets up
+// to lastOffset.
 func (l *Log) nextBaseLocked(firstOffset, lastOffset int64) (int64, error) {
 	end := l.logEndOffset.Load()
 	if base := end - max(l.missing, 0); l.missing >= 0 && lastOffset-base <= math.MaxInt32 {

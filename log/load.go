@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// logLoad is the loading of one log from its directory.
+// logLoad holds the state needed while one log is loaded from its directory at startup.
 type logLoad struct {
 	log           *Log
 	dir           string
@@ -22,7 +22,7 @@ type logLoad struct {
 	logStart      int64 // from the checkpoint, -1 if it is not there
 	highWatermark int64 // also from its checkpoint
 	note          *progressNote
-	journal       map[journalKey][]journalRecord // of all logs in the data directory
+	journal       map[journalKey][]journalRecord // journal records of all logs in the data directory
 	failed        bool                           // the page cache may differ from the disk
 	lostMemory    bool                           // the page cache may have been lost (reboot), and unsynced data with it
 	gapsBelow     int64                          // a gap above both this and the recovery point is a loss, see gaps.go; -1 if unknown
@@ -36,7 +36,7 @@ type logLoad struct {
 	noEpochs  bool // the epoch file is unusable: rebuild it from the batches
 	recovered bool // segments were checked or changed
 
-	overlapped bool // the segment checked last reached into the next one
+	overlapped bool // the last segment checked had offsets that belong to the next segment
 
 	// txnsFrom is the first offset for which the transaction indexes may lack entries. Those entries are rebuilt from the
 	// batches. It is noTxnsDoubted if the indexes are complete.
@@ -305,7 +305,7 @@ func (r *logLoad) readEpochs() error {
 	return nil
 }
 
-// recoverSegments returns the log end offset, after having checked what must be checked.
+// recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	l.segments.Store(&r.segments) // for the lookups that recovery makes
@@ -313,7 +313,8 @@ func (r *logLoad) recoverSegments() (int64, error) {
 		return 0, err
 	}
 	if r.note != nil {
-		r.epochs.replace(r.note.epochs, r.note.logEndOffset) // recovery skips batches that the note covers, so it would miss their epochs
+		// recovery skips the batches that the progress note covers, so it would miss their epochs
+		r.epochs.replace(r.note.epochs, r.note.logEndOffset)
 	}
 	end := max(r.logStart, 0)
 	if n := len(r.segments); n > 0 {
@@ -401,7 +402,7 @@ func (r *logLoad) endsAsItWasLeft(s *segment) (bool, error) {
 	return sound == s.size.Load() && walk.next == r.recoveryPoint, err
 }
 
-// mustRecover reports whether the batches of a segment must be looked at.
+// mustRecover reports whether the batches of r.segments[i] must be checked.
 func (r *logLoad) mustRecover(i int) bool {
 	s := r.segments[i]
 	last := i == len(r.segments)-1
@@ -447,7 +448,8 @@ func (r *logLoad) lostPages(s *segment) bool {
 		r.log.manager.opts.Logger.Warn("The system could not write a segment to the disk, its log is checked and written again",
 			"partition", r.log.partition, "file", o.path, "err", err)
 		r.failed, r.note = true, nil
-		// The kernel reports this only once. The next start must know it too if this one is interrupted.
+		// The kernel reports the error only once. Record it in the progress file, so that the next startup still knows
+		// about it if this one is interrupted.
 		r.log.location.Load().dir.progress.fail()
 	}
 	return r.failed

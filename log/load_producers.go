@@ -126,7 +126,8 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	newest, _ := p.LatestSnapshot()
 	if n := r.note; n != nil && n.noProducers && r.txnsFrom == noTxnsDoubted && n.base >= 0 && n.logEndOffset <= end && n.logEndOffset >= l.logStartOffset.Load() && newest <= n.logEndOffset {
-		// The log had no producer when the note was written, so the batches before it cannot matter.
+		// The log had no producer when its progress note (see progressFile) was written, so the batches before it cannot
+		// matter.
 		if err := l.replayProducers(p, r.segments, r.note.logEndOffset, end); err != nil {
 			return err
 		}
@@ -143,8 +144,8 @@ func (r *logLoad) loadProducers(end int64) error {
 	return nil
 }
 
-// reloadProducers loads the state of producers from a snapshot at or below txnsFrom. The batches after such a snapshot
-// have all the markers whose entries the transaction indexes may lack.
+// reloadProducers loads the state of producers from a snapshot at or below txnsFrom. Replaying the log from such a
+// snapshot visits every marker that may be missing from the transaction indexes.
 func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 	l, below := r.log, r.snapshotsBelow(end)
 	err := l.reloadProducersBelowLocked(p, end, min(below, r.txnsFrom+1))

@@ -34,10 +34,10 @@ const (
 	TimestampEarliestPendingUpload int64 = -6 // KIP-1023; nothing without tiered storage
 )
 
-// AppendOptions describe an append by the leader.
+// AppendOptions holds the options of an append on the leader.
 type AppendOptions struct {
 	LeaderEpoch    int32
-	RequestVersion int16 // of the Produce request; newest if the broker itself appends
+	RequestVersion int16 // version of the Produce request; the newest version if the broker itself appends
 	Origin         AppendOrigin
 
 	// Verification is required for a transactional batch of a client, and nil for others.
@@ -116,15 +116,15 @@ type Log struct {
 	created           atomic.Bool   // the directory is known to be on the disk
 	listed            atomic.Bool   // the log is in the recovery point checkpoint
 	closed            atomic.Bool
-	dirty             atomic.Bool // queued for the directory's next progress note
+	dirty             atomic.Bool // queued to have its progress recorded, see progressFile
 	topicID           [2]atomic.Uint64
 	topicIDUnreadable bool  // set during loading, before the log is shared
 	loadedEnd         int64 // the log end offset at loading; written before the log is shared
 	logStartOffset    atomic.Int64
 	highWatermark     atomic.Int64
 	logEndOffset      atomic.Int64
-	leaderEpoch       atomic.Int32 // of the role in force, see role.go
-	leading           atomic.Bool  // the role is the leader's
+	leaderEpoch       atomic.Int32 // epoch of the current role (leader or follower), see role.go
+	leading           atomic.Bool  // this replica is the leader
 	firstUnstable     atomic.Int64 // first offset of the oldest open transaction, or -1
 	recoveryPoint     atomic.Int64 // everything below is synced, indexes too
 	syncedOffset      atomic.Int64 // all batches below are synced in the log's own files; not below the recovery point
@@ -158,10 +158,11 @@ type Log struct {
 	// batch leaves such a gap. It is -1 if unknown.
 	missing int64
 
-	failure   atomic.Pointer[StorageError] // why this log alone is offline, or nil
-	rest      func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
-	finishing atomic.Bool                  // the function above is running and may open segments of the offline log
-	owesTxns  bool                         // a transaction index lacks entries, see unfinished.go; guarded by mu
+	failure atomic.Pointer[StorageError] // why this log alone is offline, or nil
+	rest    func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
+	// The function in the field rest is running and may open segments of the offline log.
+	finishing atomic.Bool
+	owesTxns  bool // a transaction index lacks entries, see unfinished.go; guarded by mu
 
 	openMu  sync.Mutex // held while a segment's file is opened
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time
@@ -170,7 +171,7 @@ type Log struct {
 // location is the place of a log's directory. It is replaced as a whole when the replica is renamed or moved.
 type location struct {
 	dir    *dataDir
-	name   string // of the directory if it has a suffix, else "" for topic-partition
+	name   string // the directory's name if it has a suffix; "" means the plain topic-partition name
 	future bool
 }
 
@@ -246,10 +247,10 @@ func (l *Log) IsFuture() bool { return l.location.Load().future }
 
 func (l *Log) fs() FS { return l.manager.opts.FS }
 
-// Config returns the settings in force.
+// Config returns the log's current settings.
 func (l *Log) Config() *Config { return l.config.Load() }
 
-// SetConfig puts other settings in force.
+// SetConfig replaces the log's settings.
 func (l *Log) SetConfig(c *Config) { l.config.Store(c) }
 
 // Err returns nil while the log is in service, and otherwise a [StorageError] or [ErrClosed].
@@ -283,7 +284,7 @@ func (l *Log) fail(op string, err error) error {
 	dir := l.location.Load().dir
 	op = fmt.Sprintf("%s of %v", op, l.partition)
 	switch {
-	case errors.Is(err, errSegmentGone): // a reader came while a truncation or compaction was half done
+	case errors.Is(err, errSegmentGone): // a read ran into a truncation or compaction in progress
 		return &StorageError{Dir: dir.path, Op: op, Err: err, Temporary: true}
 	case isDiskError(err):
 		return dir.fail(op, err)
@@ -335,8 +336,8 @@ func (l *Log) LogEndOffset() int64 { return l.logEndOffset.Load() }
 // RecoveryPoint is the offset below which everything has been synced to the disk.
 func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 
-// DurableOffset is the offset below which the batches are known to be on the disk. It
-// runs ahead of the recovery point, which waits for the indexes too.
+// DurableOffset is the offset below which the batches are known to be on the disk. It can be higher than the recovery
+// point, which advances only once the indexes are synced too.
 func (l *Log) DurableOffset() int64 { return l.durableOffset.Load() }
 
 // setHighWatermark moves the high watermark to offset, or to the nearest end of the log
@@ -424,8 +425,8 @@ func (l *Log) EpochForOffset(offset int64) int32 {
 	return -1
 }
 
-// EndOffsetForEpoch answers OffsetForLeaderEpoch: the largest epoch known that is not
-// above the one asked for, and where it ended. Both are -1 if there is none.
+// EndOffsetForEpoch answers OffsetForLeaderEpoch. It returns the largest known epoch that is not above the requested one,
+// and that epoch's end offset. Both are -1 if there is none.
 func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64) {
 	c, err := l.epochCache()
 	if err != nil {
@@ -526,7 +527,7 @@ func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below int
 	}
 	p.SetEndOffset(end)
 	if !p.IsEmpty() {
-		l.producersSeen.Store(true) // a truncation can bring back producers that the start did not find
+		l.producersSeen.Store(true) // a truncation can restore producers that were not known at startup
 	}
 	return nil
 }
@@ -542,7 +543,7 @@ func (l *Log) ActiveProducers() []ActiveProducer {
 	return p.ActiveProducers()
 }
 
-// Size is the bytes of all segments.
+// Size returns the total size of all segments in bytes.
 func (l *Log) Size() int64 { return l.segments.Load().size() }
 
 // SegmentCount is the number of segments.

@@ -21,37 +21,42 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ManagerOptions are the options of OpenManager. The zero value of a field means its default.
+// ManagerOptions are the options of OpenManager. A zero field selects the default, which the field's comment gives last.
 type ManagerOptions struct {
-	Dirs          []string                   // log.dirs; at least one
-	Config        *Config                    // of topics without settings of their own; DefaultConfig()
-	ConfigOf      func(topic string) *Config // of the topics found at the start; nil or a nil answer means Config
-	ClusterID     string                     // checked against meta.properties and written to it; "" uses the stored id or a new one
-	NodeID        int32                      // treated like ClusterID; negative uses the stored id or 0
-	ZooKeeper     bool                       // the metadata is in ZooKeeper: new meta.properties have the form that goes with it
-	IdentifyLater bool                       // meta.properties is written by Identify, not by OpenManager
-	ProducerState *ProducerStateConfig       // producer ids expire after a day
-	Cleaner       *CleanerOptions            // of compaction, which is off if nil; the manager fills in Dirs, Logs, FS, Now, OnDirFailure, and Logger if nil
+	Dirs   []string // log.dirs; at least one
+	Config *Config  // settings for topics without overrides; DefaultConfig()
+	// returns a topic's settings; if the function or its result is nil, Config is used
+	ConfigOf      func(topic string) *Config
+	ClusterID     string               // checked against meta.properties and written to it; "" uses the stored id or a new one
+	NodeID        int32                // treated like ClusterID; negative uses the stored id or 0
+	ZooKeeper     bool                 // the metadata is in ZooKeeper, so new meta.properties files get version 0
+	IdentifyLater bool                 // meta.properties is written by Identify, not by OpenManager
+	ProducerState *ProducerStateConfig // by default, producer ids expire after a day
+	// Cleaner configures compaction; nil turns it off. The manager sets its Dirs, Logs, FS, Now and OnDirFailure, and its
+	// Logger if that is nil.
+	Cleaner *CleanerOptions
 
-	RecoveryThreads         int                                   // num.recovery.threads.per.data.dir; as many as there are processors
-	RetentionInterval       time.Duration                         // log.retention.check.interval.ms; 5 min
-	FlushCheckInterval      time.Duration                         // log.flush.scheduler.interval.ms; Forever
-	CheckpointInterval      time.Duration                         // log.flush.offset.checkpoint.interval.ms; 1 min
-	StartCheckpointInterval time.Duration                         // log.flush.start.offset.checkpoint.interval.ms; 1 min
-	WatermarkInterval       time.Duration                         // replica.high.watermark.checkpoint.interval.ms; 5 s
-	ProgressInterval        time.Duration                         // how often progress notes are written, see progressFile; 1 s
-	ProducerExpirationCheck time.Duration                         // producer.id.expiration.check.interval.ms; 10 min
-	MaxOpenSegments         int                                   // segments kept open at a time, over all logs; half the descriptors allowed, at most 8192
-	MaxProducers            int                                   // producers remembered over all logs; as many as fit an eighth of the memory limit, at most 4 million
-	journalFileSize         int64                                 // for tests
-	NoBackground            bool                                  // tests call the Run… methods themselves
-	OnDirFailure            func(dir string, err error, left int) // left is how many directories are still in use; must not block
+	RecoveryThreads         int           // num.recovery.threads.per.data.dir; as many as there are processors
+	RetentionInterval       time.Duration // log.retention.check.interval.ms; 5 min
+	FlushCheckInterval      time.Duration // log.flush.scheduler.interval.ms; Forever
+	CheckpointInterval      time.Duration // log.flush.offset.checkpoint.interval.ms; 1 min
+	StartCheckpointInterval time.Duration // log.flush.start.offset.checkpoint.interval.ms; 1 min
+	WatermarkInterval       time.Duration // replica.high.watermark.checkpoint.interval.ms; 5 s
+	ProgressInterval        time.Duration // how often progress notes are written, see progressFile; 1 s
+	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms; 10 min
+	// limit on open segments across all logs; half the descriptor limit, at most 8192
+	MaxOpenSegments int
+	// limit on producers across all logs; as many as fit in an eighth of the memory limit, at most 4 million
+	MaxProducers    int
+	journalFileSize int64                                 // for tests
+	NoBackground    bool                                  // tests call the Run… methods themselves
+	OnDirFailure    func(dir string, err error, left int) // left is how many directories are still in use; must not block
 
 	FS     FS                  // the operating system's files
 	BootID string              // changes when the page cache is lost; the kernel's boot id
 	Now    func() time.Time    // time.Now
 	Rand   func(n int64) int64 // a number from 0 up to, not including, n; math/rand
-	Logger *slog.Logger        // discards
+	Logger *slog.Logger        // by default, output is discarded
 }
 
 func (o *ManagerOptions) setDefaults() {
@@ -85,7 +90,7 @@ func (o *ManagerOptions) setDefaults() {
 	}
 	o.MaxOpenSegments = max(o.MaxOpenSegments, 1)
 	if o.MaxProducers <= 0 {
-		o.MaxProducers = int(min(debug.SetMemoryLimit(-1)/8, 1<<30) / producerSize) // it returns the limit and changes nothing
+		o.MaxProducers = int(min(debug.SetMemoryLimit(-1)/8, 1<<30) / producerSize) // an argument of -1 only reads the limit
 	}
 	if o.FS == nil {
 		o.FS = OS{}
@@ -111,7 +116,7 @@ type DirStatus struct {
 	Path   string // as configured
 	ID     protocol.UUID
 	Err    error // why it is offline, or nil
-	Full   error // why records are refused although it is not offline, a [DiskFullError], or nil
+	Full   error // a [DiskFullError] if the directory is online but too full for appends, else nil
 	Total  int64 // bytes of its file system, -1 if unknown
 	Usable int64 // bytes free there, -1 if unknown
 }
@@ -129,11 +134,11 @@ type Manager struct {
 	// stoppedEpoch is the broker epoch in the markers of the last clean shutdown, -1 if there is none.
 	stoppedEpoch int64
 	brokerEpoch  atomic.Int64 // see NoteBrokerEpoch
-	running      atomic.Bool  // the start is over: from now on only disk errors take a directory offline
+	running      atomic.Bool  // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 
-	producerCount int // total at the last count; only RunProducerLimit uses it
+	producerCount int // number of producers in all logs when RunProducerLimit, its only user, last counted
 
 	validators   sync.Pool // of *protocol.Validator
 	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
@@ -269,7 +274,7 @@ func (m *Manager) makeCleaner() error {
 	return nil
 }
 
-// Cleaner compacts the logs; nil if compaction is off.
+// Cleaner returns the cleaner that compacts the logs, or nil if compaction is off.
 func (m *Manager) Cleaner() *Cleaner { return m.cleaner }
 
 // pauseCleaning pauses compaction of a partition until the returned function is called.
@@ -316,7 +321,7 @@ func (m *Manager) checkIdentities() error {
 			return err
 		}
 		if p.DirectoryID.IsZero() {
-			// Written before there were such ids (KIP-858). Apache Kafka adds one, too.
+			// The file predates directory ids (KIP-858). Add one, as Apache Kafka does.
 			p.DirectoryID = protocol.NewUUID()
 			if err := WriteMetaProperties(m.opts.FS, d.path, p, m.opts.Now()); err != nil {
 				d.fail("write meta.properties", err)
@@ -402,7 +407,8 @@ func (m *Manager) WasClean() bool { return m.wasClean }
 // or if the data directories record no epoch or disagree. A directory restored from an older copy has an older epoch.
 func (m *Manager) StoppedEpoch() int64 { return m.stoppedEpoch }
 
-// NoteBrokerEpoch sets the epoch that StoppedEpoch returns after a clean stop. Brokers of Apache Kafka read it too.
+// NoteBrokerEpoch sets the broker epoch to write into the clean shutdown markers. StoppedEpoch returns it after the
+// restart. Apache Kafka reads it from the markers too.
 func (m *Manager) NoteBrokerEpoch(epoch int64) { m.brokerEpoch.Store(epoch) }
 
 // Get returns the current log of a partition, or nil.
@@ -493,8 +499,8 @@ func (m *Manager) DirError(path string) (known bool, err error) {
 	return false, nil
 }
 
-// Failures returns how often a log or a data directory has gone offline. When the number has grown, the caller finds
-// the failed logs by their Err.
+// Failures returns how often a log or a data directory has gone offline. When the count increases, the caller can find the
+// failed logs by calling [Log.Err] on each.
 func (m *Manager) Failures() int64 { return m.failures.Load() }
 
 // Recoveries returns how often a log that had gone offline has come back into service.

@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// dirLoad is the loading of all logs of one data directory.
+// dirLoad holds the state needed while the logs of one data directory are loaded at startup.
 type dirLoad struct {
 	manager *Manager
 	dir     *dataDir
 	clean   bool
-	names   []string // of the directories in it
+	names   []string // names of its subdirectories
 	journal map[journalKey][]journalRecord
 	// stoppedEpoch is the broker epoch in the marker of the clean shutdown, -1 for none.
 	stoppedEpoch int64
@@ -290,7 +290,8 @@ func (r *dirLoad) gapsBelowOf(tp protocol.TopicPartition, unknown int64) int64 {
 	return r.gapsBelow[tp]
 }
 
-// checkNote drops a progress note that belongs to another topic of the same name, or that cannot be trusted.
+// checkNote discards the log's progress note (see progressFile) if the note belongs to another topic of the same name or
+// has been invalidated.
 func (r *logLoad) checkNote() *logLoad {
 	if r.note == nil {
 		return r

@@ -173,7 +173,7 @@ func (m *Manager) Delete(tp protocol.TopicPartition) error {
 	return err
 }
 
-// DeleteFuture gives up a future log.
+// DeleteFuture deletes a partition's future log, which cancels its move to another data directory.
 func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
 	lock := m.creatingLock(tp)
 	lock.Lock()
@@ -261,8 +261,8 @@ func (m *Manager) retire(l *Log, suffix string) error {
 	return nil
 }
 
-// noMoreFiles closes the log, and returns when none of its files is being opened or created. From then on another log
-// may use the name of its directory.
+// noMoreFiles closes the log, and waits until none of its files is being opened or created. After that, another log may
+// reuse the directory's name.
 func (l *Log) noMoreFiles() {
 	l.mu.Lock()
 	l.openMu.Lock()

@@ -9,7 +9,7 @@ import "math/bits"
 // 128-bit hashes, so an entry takes 24 bytes including its offset.
 type offsetMap struct {
 	hasher       keyHasher
-	maxKeys      int // Apache's slots times load factor
+	maxKeys      int // number of slots times the load factor, as in Apache Kafka
 	maxPartSlots int
 	keyCount     int
 	latestOffset int64 // newest offset whose key, if it has one, is in the map; -1 if none
@@ -20,11 +20,10 @@ const (
 	offsetMapParts     = 64 // by the 6 highest bits of the hash
 	offsetMapPartBits  = 6
 	offsetMapSlotSize  = 24
-	offsetMapFirstSize = 16 // slots of a part at first
+	offsetMapFirstSize = 16 // initial number of slots in a part
 )
 
-// offsetMapPart is a hash table with linear probing. A slot is empty if its offset is 0;
-// offsets are kept plus one.
+// offsetMapPart is a hash table with linear probing. A slot stores its offset plus one, so that 0 can mark an empty slot.
 type offsetMapPart struct {
 	slots    []offsetMapSlot
 	keyCount int

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// The state of a producer stays in the memory of all replicas for producer.id.expiration.ms, a day, and clients choose
-// their producer ids themselves. A client that uses another id for each batch, on purpose or because its processes live
-// for seconds only, could use up the memory of every broker, as it can with Apache Kafka. So the producers in all logs
-// together are limited. Beyond the limit, the logs with the most producers forget those that have not written for the
-// longest time.
+// The state of a producer stays in the memory of all replicas for producer.id.expiration.ms (a day by default), and
+// clients choose their producer ids themselves. A client that uses a new id for each batch, on purpose or because its
+// processes live for seconds only, could use up the memory of every broker, as it can with Apache Kafka. So the producers
+// in all logs together are limited. Beyond the limit, the logs with the most producers forget those that have not written
+// for the longest time.
 //
 // A forgotten producer can continue: its next batch is accepted as if it came from a new producer. However, a retry of its
 // last batch would not be recognized as a duplicate. That does not happen in practice, because retries come within minutes
@@ -67,7 +67,8 @@ func fairLimit(counts []int, total int) int {
 }
 
 // forgetOldest forgets producers until at most keep are left, those with the oldest batches first, and returns how many.
-// Producers with an open transaction stay. The order is that of the log, because clients choose the timestamps.
+// Producers with an open transaction stay. Age is measured by offset, because timestamps come from clients and cannot be
+// trusted.
 func (m *ProducerStateManager) forgetOldest(keep int) int {
 	excess := m.ProducerCount() - keep
 	if excess <= 0 {

@@ -11,10 +11,10 @@ import (
 // five batches of the usual size from each of a dozen producers.
 const recallSize = 1 << 20
 
-// recallBatches completes the state that has just been loaded from a snapshot. A snapshot has only the last batch of
-// each producer, but a producer may send its last five batches again. The other four are read from the end of the log
-// below the snapshot's offset, at most recallSize bytes back. A producer whose batches lie further back keeps one, as
-// every producer does in Apache Kafka.
+// recallBatches completes the state that has just been loaded from a snapshot. A snapshot has only the last batch of each
+// producer, but a producer may send its last five batches again. The other four are read from the end of the log below the
+// snapshot's offset, at most recallSize bytes back. A producer whose batches lie further back is left with only its last
+// batch, which is all that Apache Kafka restores for any producer.
 func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below int64) error {
 	r := p.newRecall()
 	if r == nil {
@@ -31,7 +31,8 @@ func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below
 	return err
 }
 
-// scanTail calls see for the batches of about size bytes below an offset, oldest first.
+// scanTail calls the function see, oldest batch first, for each batch in roughly the last size bytes before the offset
+// given as below.
 func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *protocol.RecordBatch)) error {
 	i := segments.floor(below - 1)
 	if i < 0 {

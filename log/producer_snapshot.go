@@ -41,7 +41,7 @@ type ProducerSnapshotEntry struct {
 	TxnFirstOffset   int64
 }
 
-// A snapshot file: version 2, CRC-32C of all after it 4, entry count 4, the entries.
+// Layout of a snapshot file: version (2 bytes), CRC-32C of the rest of the file (4), entry count (4), then the entries.
 const (
 	snapshotVersion     = 1
 	snapshotCRCPos      = 2
@@ -109,7 +109,7 @@ func AppendProducerSnapshot(dst []byte, entries []ProducerSnapshotEntry) []byte 
 	start := len(dst)
 	dst = slices.Grow(dst, snapshotEntriesPos+len(entries)*snapshotEntrySize)
 	dst = be.AppendUint16(dst, snapshotVersion)
-	dst = be.AppendUint32(dst, 0) // the checksum, below
+	dst = be.AppendUint32(dst, 0) // placeholder for the checksum, filled in below
 	dst = be.AppendUint32(dst, uint32(len(entries)))
 	for i := range entries {
 		e := &entries[i]
@@ -212,8 +212,8 @@ func (m *ProducerStateManager) LatestSnapshot() (int64, bool) {
 	return 0, false
 }
 
-// RemoveStraySnapshots deletes the snapshot files that belong to no segment, but not the
-// newest of them if it lies past the last segment's base: a clean shutdown wrote it.
+// RemoveStraySnapshots deletes the snapshots that are not at a segment's base offset. It keeps the newest of them if it
+// lies in the last segment, because a clean shutdown writes its snapshot there.
 func (m *ProducerStateManager) RemoveStraySnapshots(segmentBaseOffsets []int64) error {
 	last := int64(-1)
 	for _, base := range segmentBaseOffsets {
@@ -348,8 +348,8 @@ func (m *ProducerStateManager) ForgetSnapshot(offset int64) (path string, ok boo
 	return m.snapshotPath(offset), true
 }
 
-// removeSnapshots deletes files and takes them off the list. One that cannot be deleted is
-// passed over: the next start finds it and decides again.
+// removeSnapshots deletes the snapshots for which remove returns true and takes them off the list. If an error concerns
+// only that one file, it is logged and ignored: the next startup finds the file and checks it again.
 func (m *ProducerStateManager) removeSnapshots(remove func(offset int64) bool) error {
 	var errs []error
 	m.snapshots = slices.DeleteFunc(m.snapshots, func(offset int64) bool {

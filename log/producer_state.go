@@ -47,8 +47,8 @@ type ActiveProducer struct {
 	TxnStartOffset   int64 // first offset of its open transaction, or -1
 }
 
-// LastRecord names the batch that compaction must keep of an active producer: the one that ends at LastDataOffset or,
-// if that is -1, the marker with ProducerEpoch.
+// LastRecord identifies the batch that compaction must keep for an active producer: the one that ends at LastDataOffset
+// or, if that is -1, the marker with ProducerEpoch.
 type LastRecord struct {
 	LastDataOffset int64
 	ProducerEpoch  int16
@@ -151,7 +151,7 @@ func (p *producer) lastBatch() (batchMetadata, bool) {
 	return p.batch(int(p.batchCount) - 1), true
 }
 
-// lastSequence is that of the newest batch, or -1.
+// lastSequence returns the last sequence number of the producer's newest batch, or -1.
 func (p *producer) lastSequence() int32 {
 	if b, ok := p.lastBatch(); ok {
 		return b.lastSequence
@@ -159,7 +159,7 @@ func (p *producer) lastSequence() int32 {
 	return -1
 }
 
-// lastDataOffset is that of the newest batch, or -1.
+// lastDataOffset returns the last offset of the producer's newest batch, or -1.
 func (p *producer) lastDataOffset() int64 {
 	if b, ok := p.lastBatch(); ok {
 		return b.lastOffset
@@ -198,8 +198,8 @@ func (p *producer) update(next *producer) {
 type pendingProducer struct {
 	producerID   int64
 	known        *producer // its current state, nil if new
-	knownEpoch   int16     // of known, or -1
-	lastSequence int32     // of known, or -1
+	knownEpoch   int16     // epoch in the current state, or -1
+	lastSequence int32     // last sequence number in the current state, or -1
 	next         producer
 }
 
@@ -219,7 +219,7 @@ func (m *ProducerStateManager) SetEndOffset(offset int64) { m.endOffset = offset
 // SetDir tells the manager that its directory was renamed.
 func (m *ProducerStateManager) SetDir(dir string) { m.dir = dir }
 
-// IsEmpty says that no producer is known and no marker waits for the high watermark.
+// IsEmpty reports whether no producer is known and no transaction marker is still waiting to be replicated.
 func (m *ProducerStateManager) IsEmpty() bool {
 	return m.table == nil || len(m.table.producers) == 0 && len(m.table.unreplicated) == 0
 }
@@ -405,8 +405,8 @@ func (m *ProducerStateManager) prepareMarker(origin AppendOrigin, h *protocol.Re
 			"Invalid coordinator epoch for producerId %d at offset %d in partition %s: %d (zombie), %d (current)",
 			p.producerID, h.BaseOffset, m.partition, marker.CoordinatorEpoch, p.next.coordinatorEpoch)
 	}
-	// A marker of a transaction that wrote nothing here does not move the last stable
-	// offset and has no place in the transaction index.
+	// A marker of a transaction that wrote nothing here does not move the last stable offset and needs no entry in the
+	// transaction index.
 	if p.next.txnFirstOffset >= 0 {
 		m.table.completed = append(m.table.completed, CompletedTxn{
 			ProducerID: p.producerID, FirstOffset: p.next.txnFirstOffset, LastOffset: h.BaseOffset, Aborted: !marker.Commit,

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// progressName is a file of ours in a data directory; Apache Kafka does not look at it.
+// progressName is the name of the [progressFile] in a data directory. Apache Kafka ignores this file.
 const progressName = ".barnabas-progress"
 
 // progressFile records how far each log has been written, about once a second and without syncing. Each such record is
@@ -48,12 +48,12 @@ type progressFile struct {
 
 const (
 	progressMagic   = "BNPROG01"
-	progressFailed  = "BNFAIL01" // after a failure of the directory
+	progressFailed  = "BNFAIL01" // replaces progressMagic after the directory has failed
 	progressMaxSize = 64 << 20
 	progressGrown   = 4 << 20 // the file is rewritten without old notes when it exceeds this size
 )
 
-// progressNote is the note of one log.
+// progressNote records how far one log had been written at some moment.
 type progressNote struct {
 	partition    protocol.TopicPartition
 	topicID      protocol.UUID
@@ -106,7 +106,7 @@ func (n *progressNote) append(dst []byte) []byte {
 	return dst
 }
 
-// binaryReader reads the varints of our own files; bad is set when they end too early.
+// binaryReader decodes the fields of this program's own binary files. It sets its field bad if the input ends too early.
 type binaryReader struct {
 	b   []byte
 	bad bool
@@ -172,8 +172,8 @@ func parseProgressNote(b []byte) (n progressNote, ok bool) {
 	return n, !r.bad && partition >= 0 && partition <= math.MaxInt32
 }
 
-// read returns the newest note of each log, or none if they are of another boot. failed reports that the directory
-// failed during this boot, so that the page cache cannot be trusted.
+// read returns the newest note of each log, or nil if the notes were written before the last reboot. failed reports that
+// the directory failed during this boot, so that the page cache cannot be trusted.
 func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, failed bool, err error) {
 	b, err := readFile(p.fs, p.path, progressMaxSize)
 	if isNotExist(err) {
@@ -203,8 +203,8 @@ func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, f
 	return notes, false, nil
 }
 
-// fail stops the notes, and makes the next start trust nothing above the recovery points. It cannot be sure to
-// succeed, because the file system may refuse to write.
+// fail stops the writing of notes and marks the file so that the next startup trusts nothing above the recovery points.
+// This is best effort, because the file system may reject the write.
 func (p *progressFile) fail() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -276,7 +276,7 @@ func (p *progressFile) appendLocked() error {
 	return nil
 }
 
-// rewrite replaces the file by one that holds these logs only.
+// rewrite replaces the file with a new one that contains only the current notes of the given logs.
 func (p *progressFile) rewrite(logs iter.Seq[*Log]) error {
 	if p.bootID == "" {
 		return nil
@@ -374,7 +374,8 @@ func (p *progressFile) close(remove bool) error {
 	return nil
 }
 
-// progressNote returns the current note of the log. Its epochs may be shared.
+// progressNote returns the current note of the log. The note's epochs share memory with the epoch cache and must not be
+// modified.
 func (l *Log) progressNote() progressNote {
 	segments, end, size := l.end()
 	n := progressNote{

@@ -203,7 +203,7 @@ func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader)
 		}
 		if int64(e.value) > first.end() {
 			scan.reset(o.file.f, o.path, int64(e.value), r.end)
-			scan.header.size = first.size // batches near each other are alike in size
+			scan.header.size = first.size // hint for the scanner: neighboring batches tend to have similar sizes
 		}
 	}
 	pos, nextOffset, ok, err := scan.findEnd(limit)
@@ -221,8 +221,8 @@ func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader)
 	return pos - first.pos, nil
 }
 
-// limitPosition returns the file position at which a segment's batches below the offset limit end. Many reads have the
-// same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
+// limitPosition returns the file position at which a segment's batches below the offset given as limit end. Many reads
+// have the same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
 func limitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
 	if slot >= 0 {
 		if pos, ok := o.limits[slot].load(limit); ok && pos <= end {

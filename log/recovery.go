@@ -26,14 +26,14 @@ type segmentRecovery struct {
 
 	markers bool // the scanned batches include transaction markers
 
-	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it.
-	// Sound batches are written again and synced.
+	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it. If
+	// rewrite is set, valid batches are therefore written again and synced.
 	rewrite bool
 
 	buf []byte // a whole batch
 }
 
-// run returns the offset after the last sound batch and how many bytes were cut off.
+// run returns the offset after the last valid batch and how many bytes were cut off.
 func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, err error) {
 	l, s := r.log, r.segment
 	o, err := l.acquire(s, true)
@@ -67,7 +67,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	}
 	end, nextOffset, err := r.scan(o, x, epochs, from, size)
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
-		// The index pointed at no batch. Without it, everything is found by walking.
+		// The index pointed to a position where no batch starts. Discard the indexes and scan the whole segment.
 		if err = errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err == nil {
 			r.forgetTimestamps(x)
 			end, nextOffset, err = r.scan(o, x, epochs, 0, size)
@@ -142,7 +142,7 @@ func (r *segmentRecovery) soundIndexes() (*activeIndexes, error) {
 	return x, nil
 }
 
-// forgetTimestamps makes the scan that follows find the largest timestamp.
+// forgetTimestamps resets the segment's largest timestamp, so that the next scan recomputes it.
 func (r *segmentRecovery) forgetTimestamps(x *activeIndexes) {
 	x.lastTime = indexEntry{key: noTimestamp}
 	r.segment.maxTimestamp.Store(noTimestamp)
@@ -211,7 +211,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 	}
 }
 
-// check returns a [CorruptBatchError] if a batch is not sound.
+// check returns a [CorruptBatchError] if a batch is damaged or its offsets are impossible.
 func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, lastOffset int64) error {
 	h := &scan.header
 	unsound := func(err error) error { return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err} }
@@ -370,7 +370,7 @@ func controlBatch(o *openSegment, scan *batchScanner, buf *[]byte) ([]byte, erro
 	return scan.bytes(buf)
 }
 
-// missingTxnAppender adds only what a transaction index does not have yet.
+// missingTxnAppender appends aborted transactions to a transaction index, skipping those that it already contains.
 type missingTxnAppender struct {
 	to    txnAppender
 	known bool

@@ -42,7 +42,7 @@ func (r *Region) AppendTo(dst []byte) ([]byte, error) {
 // Limit cuts the region to at most size bytes.
 func (r *Region) Limit(size int64) { r.size = min(r.size, size) }
 
-// Release gives the file back. The region is empty afterwards.
+// Release drops the region's reference to the file. The region is empty afterwards.
 func (r *Region) Release() {
 	if r.file != nil {
 		r.file.release()

@@ -143,9 +143,9 @@ func (l *Log) deleteSegmentsLocked(segments segmentList, producers *ProducerStat
 	return nil
 }
 
-// deleteSegmentLocked renames the files of a segment that no longer belongs to the log, and the producer snapshot at
-// its base offset, to end in .deleted. They are removed after file.delete.delay.ms. Readers that have the files open
-// can go on reading. After an error deleteSegmentLocked can be called again.
+// deleteSegmentLocked renames the files of a segment that no longer belongs to the log, and the producer snapshot at its
+// base offset, to end in .deleted. They are removed after file.delete.delay.ms. Readers that have the files open can
+// continue to read. After an error deleteSegmentLocked can be called again.
 func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, reason string) error {
 	dir := l.Dir()
 	delay := l.config.Load().FileDeleteDelay

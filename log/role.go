@@ -32,7 +32,7 @@ func (l *Log) BecomeLeader(leaderEpoch int32) (startOffset int64, err error) {
 		return end, err
 	}
 	if !l.leading.Load() {
-		l.firstSequences = nil // the producers have written to another leader since
+		l.firstSequences = nil // the producers may have written to another leader in between
 	}
 	l.leaderEpoch.Store(leaderEpoch)
 	l.leading.Store(true)

@@ -78,7 +78,7 @@ func (l *Log) firstTimestampLocked(s *segment) (int64, error) {
 		if !errors.As(err, &corrupt) {
 			return 0, err
 		}
-		ok = false // the time at which the segment was created is used; reads of the batch return the error
+		ok = false // fall back to the segment's creation time; reads of the batch report the error
 	}
 	s.firstTimestamp = noTimestamp
 	if ok {
@@ -133,8 +133,8 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 }
 
 // newSegmentLocked begins a segment at base, and removes files that an earlier segment has left under its name. Unless
-// base is 0 it creates the .log file at once: the name tells where the log ends, even if retention deletes all other
-// segments before anything is appended here. The index files are created later.
+// base is 0 it creates the .log file at once: the file name records where the log ends, even if retention deletes all
+// other segments before anything is appended here. The index files are created later.
 func (l *Log) newSegmentLocked(cfg *Config, base, nowMs int64) (*segment, error) {
 	s := newSegment(base, nowMs)
 	s.jitter = l.manager.jitter(cfg)

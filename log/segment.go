@@ -31,7 +31,7 @@ type segment struct {
 	txnIndex atomic.Pointer[TransactionIndex] // nil if the segment has no aborted transactions
 
 	syncMu     sync.Mutex  // held while the file is synced; no other lock is taken under it
-	syncFailed atomic.Bool // the file may lack batches, whatever later syncs say
+	syncFailed atomic.Bool // a sync failed, so batches may be missing on disk even if later syncs succeed
 
 	// The fields below are guarded by the log's lock, except for maxTimestamp of inactive segments, which does not
 	// change once it is known.
@@ -42,7 +42,7 @@ type segment struct {
 	created            int64        // ms; segment.ms counts from here if the first append has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
 	bytesSinceIndex    int64        // since the last index entry
-	jitter             int64        // ms; taken off segment.ms
+	jitter             int64        // ms; subtracted from segment.ms
 }
 
 func newSegment(baseOffset, nowMs int64) *segment {
@@ -53,8 +53,8 @@ func newSegment(baseOffset, nowMs int64) *segment {
 
 var errEarlierSync = errors.New("an earlier sync of the segment has failed")
 
-// sync syncs f, the segment's file of batches. Linux reports a write error to one sync only, and others succeed although
-// the batches are not on the disk. So syncs of a segment run one at a time, and all fail after one has failed.
+// sync syncs f, the segment's file of batches. Linux reports a write error to one sync only, and other syncs succeed even
+// though the batches are not on the disk. So syncs of a segment run one at a time, and all fail after one has failed.
 func (s *segment) sync(f File) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
@@ -202,9 +202,8 @@ func (o *openSegment) lookup(target int64, byValue bool) (indexEntry, int, error
 	return e, slot, err
 }
 
-// walkFrom starts a walk that will reach the batch that holds offset. The walk begins at the position that the offset
-// index has or, if the index is wrong, at the beginning of the segment: a damaged index must not make a reader miss a
-// batch.
+// walkFrom positions the scanner at or before the batch that contains offset. It uses the position from the offset index
+// or, if the index is wrong, the start of the segment: a damaged index must not make a reader miss a batch.
 func (o *openSegment) walkFrom(scan *batchScanner, offset, end int64) error {
 	e, _, err := o.lookupOffset(offset)
 	if err != nil {
@@ -271,7 +270,7 @@ func (l *Log) acquire(s *segment, create bool) (*openSegment, error) {
 	}
 }
 
-// openSegment opens the segment's file. It returns nil if another goroutine has opened it since the caller looked.
+// openSegment opens the segment's file. It returns nil if another goroutine has opened it since the caller checked.
 func (l *Log) openSegment(s *segment, create bool) (*openSegment, error) {
 	l.openMu.Lock()
 	defer l.openMu.Unlock()

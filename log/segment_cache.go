@@ -56,7 +56,8 @@ func (c *segmentCache) remove(o *openSegment) {
 	delete(c.at, o)
 }
 
-// victim returns a segment to close if too many are open, else nil. n is the number of segments that it has looked at.
+// victim returns a segment to close if too many are open, else nil. It never returns the segment passed as its argument. n
+// is the number of segments examined.
 func (c *segmentCache) victim(but *openSegment) (o *openSegment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,8 +24,8 @@ const (
 
 // The sizes of index entries.
 const (
-	offsetEntrySize = 8  // offset relative to the segment's base 4, position 4
-	timeEntrySize   = 12 // timestamp 8, offset relative to the segment's base 4
+	offsetEntrySize = 8  // offset relative to the segment's base (4 bytes), file position (4)
+	timeEntrySize   = 12 // timestamp (8 bytes), offset relative to the segment's base (4)
 )
 
 // indexEntry is an entry of an offset index or a time index. In an offset index, the key is the relative last offset of a
@@ -59,9 +59,9 @@ const (
 	tailKept = 128
 )
 
-// sparseIndex is the offset or time index of the active segment. The newest entries are in memory, the older ones only
-// in the file, so that a busy partition needs some kilobytes whatever its segment size. The log's lock guards
-// appending; any goroutine may search at the same time.
+// sparseIndex is the offset or time index of the active segment. The newest entries are in memory, the older ones only in
+// the file, so that a busy partition needs only a few kilobytes of memory regardless of its segment size. The log's lock
+// guards appending; any goroutine may search at the same time.
 //
 // The file holds exactly the entries written. Unlike Apache Kafka, this program does not preallocate space after them.
 // After a clean shutdown the files of both programs are the same.
@@ -83,7 +83,7 @@ type sparseIndex struct {
 type indexTail struct {
 	base    int // number of entries before entries[0]
 	n       atomic.Int32
-	entries []indexEntry // len is its capacity
+	entries []indexEntry // allocated in full; only the first n entries are valid
 }
 
 func newIndexTail(base, capacity int, entries []indexEntry) *indexTail {
@@ -141,7 +141,7 @@ func indexFileCount(f File, entrySize int) (int, error) {
 	return 1 + sort.Search(count-1, func(i int) bool { return isZero(i + 1) }), err
 }
 
-// reload makes the index the first count entries of the file.
+// reload resets the index to the first count entries of the file f.
 func (x *sparseIndex) reload(f File, count int) error {
 	base := max(0, count-tailKept)
 	entries, err := readIndexEntries(f, x.entrySize, base, count)
@@ -263,8 +263,8 @@ func (x *sparseIndex) truncate(count int) error {
 	return x.reload(f, count)
 }
 
-// lookup finds the last entry whose key, or value if byValue, is not above target. slot
-// is its number, -1 if there is none.
+// lookup returns the last entry whose key (or value, if byValue is set) is not above target. slot is the entry's position
+// in the index, or -1 if there is no such entry.
 func (x *sparseIndex) lookup(target int64, byValue bool) (e indexEntry, slot int, err error) {
 	t := x.tail.Load()
 	entries := t.entries[:t.n.Load()]
@@ -420,9 +420,9 @@ func lastIndexEntry(fsys FS, path string, entrySize int) (e indexEntry, count in
 	return entries[0], count, nil
 }
 
-// validIndexPrefix reads an index file that a crash may have left and returns the
-// entries that can be right: keys ascend strictly, values do not descend (strictly
-// ascend, in an offset index), and both fit the segment. Apache's zero padding ends it.
+// validIndexPrefix reads an index file that a crash may have left and returns the entries that can be right: keys ascend
+// strictly, values do not descend (strictly ascend, in an offset index), and both fit the segment. It stops at the zeros
+// with which Apache Kafka pads its index files.
 func validIndexPrefix(fsys FS, path string, entrySize int, fits func(indexEntry) bool) ([]indexEntry, error) {
 	b, err := readFile(fsys, path, 1<<30)
 	if errors.Is(err, os.ErrNotExist) {

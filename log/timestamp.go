@@ -158,8 +158,8 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 	largest, offset, err = o.largestTimestampFrom(0)
 	var corrupt *CorruptBatchError
 	if errors.As(err, &corrupt) {
-		// The batches behind the corrupt one cannot be read. They were written no later than the file was modified, so
-		// that time stands in for their timestamps.
+		// The batches after the corrupt one cannot be read. They were written no later than the file was modified, so use
+		// the modification time in place of their timestamps.
 		if modified, err := l.lastModified(s); err == nil && modified > largest {
 			return modified, offset, nil
 		}
@@ -168,7 +168,8 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 	return largest, offset, err
 }
 
-// largestTimestampFrom reads the headers of the batches from pos on.
+// largestTimestampFrom scans the batch headers starting at pos. It returns the largest timestamp and the last offset of
+// the batch that has it.
 func (o *openSegment) largestTimestampFrom(pos int64) (largest, offset int64, err error) {
 	m := o.log.manager
 	scan := m.longScanners.Get().(*batchScanner)

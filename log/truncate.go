@@ -6,13 +6,13 @@ import (
 	"os"
 )
 
-// TruncateTo removes everything from offset on, and reports whether it removed anything. Batches are removed whole: if
-// offset lies inside a batch, the records before it in that batch go too. The log end offset still becomes offset, as
-// in Apache Kafka.
+// TruncateTo removes everything at and after offset, and reports whether it removed anything. Batches are removed whole:
+// if offset lies inside a batch, the records before it in that batch are removed too. The log end offset still becomes
+// offset, as in Apache Kafka.
 //
-// Only a follower's log is truncated. leaderEpoch is the epoch of the leader whose log was compared with this one. It
-// must be the epoch of the log's current role, otherwise the error is [ErrStaleLeaderEpoch]. [Log.DivergingOffset]
-// returns the offset to truncate to.
+// Only a follower's log is truncated. leaderEpoch is the epoch of the leader whose log was compared with this one. It must
+// be the epoch of the log's current role, otherwise the error is [ErrStaleLeaderEpoch]. [Log.DivergingOffset] returns the
+// offset to truncate to.
 func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if offset < 0 {
 		return false, fmt.Errorf("truncate %v: offset %d is negative", l.partition, offset)
@@ -175,9 +175,9 @@ func (t *truncation) finish() error {
 	return nil
 }
 
-// distrust withdraws every record on the disk that marks the log above offset as synced or complete. It must be called
-// before that part is truncated and overwritten. Otherwise recovery after a crash would trust the new batches without
-// checking them.
+// distrust invalidates everything on disk that marks the log above offset as synced or complete: the progress note, the
+// journal records and the recovery point. It must be called before that part is truncated and overwritten. Otherwise
+// recovery after a crash would trust the new batches without checking them.
 func (l *Log) distrust(offset int64) error {
 	dir := l.location.Load().dir
 	if err := dir.progress.forget(l); err != nil {
@@ -246,8 +246,8 @@ func (l *Log) leaveJournalLocked() error {
 	return journal.forget(l)
 }
 
-// cutSegmentLocked cuts the files of a segment at pos, where the batch begins that holds
-// offset, and makes it ready to be appended to.
+// cutSegmentLocked truncates a segment's files and prepares the segment for appends. pos is the file position of the batch
+// that contains offset.
 func (l *Log) cutSegmentLocked(s *segment, offset, pos int64) error {
 	o, x, err := l.openForAppendLocked(s)
 	if err != nil {
@@ -349,7 +349,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 	}
 	err := l.truncateFullyLocked(offset)
 	if err == nil || l.rest != nil { // it is truncated, or will be
-		// This includes waiters for offsets below offset, because their records are gone too.
+		// This includes waiters for offsets below the new start offset, because their records are gone too.
 		cut = l.takeWaitersLocked(func(durableWaiter) bool { return true })
 	}
 	if err != nil {

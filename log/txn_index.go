@@ -88,7 +88,7 @@ type TransactionIndex struct {
 	owed       []AbortedTxn // entries that are not in the file yet, see [TransactionIndex.owe]
 }
 
-// OpenTransactionIndex names the index file at path, which need not exist. It reads nothing.
+// OpenTransactionIndex returns the index stored at path. It does no I/O, and the file need not exist.
 func OpenTransactionIndex(fsys FS, path string) *TransactionIndex {
 	return &TransactionIndex{fs: fsys, path: path, size: -1, lastOffset: -1}
 }

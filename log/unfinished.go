@@ -5,17 +5,18 @@ import (
 	"sync"
 )
 
-// Some operations change the log in several steps, and until the last step is done the log in memory and the log on
-// the disk differ: a truncation, the replacement of segments by compacted ones, the removal of what a failed write has
-// left. Each of them keeps its remaining steps as a function that can be repeated. If disk space, memory or file
-// descriptors are lacking for longer than [insist] waits, the log goes out of service, and the remaining steps are run
-// again every second until they succeed. A restart would repair the log too, but a disk that was full for some seconds
-// must not make a restart necessary.
+// Some operations change the log in several steps, and until the last step is done the log in memory and the log on the
+// disk differ: a truncation, the replacement of segments by compacted ones, the cleanup after a failed write. Each of them
+// keeps its remaining steps as a function that can be repeated. If disk space, memory or file descriptors are lacking for
+// longer than [insist] waits, the log goes out of service, and the remaining steps are run again every second until they
+// succeed. A restart would repair the log too, but a disk that was full for some seconds must not make a restart
+// necessary.
 //
-// Entries of a transaction index that cannot be written are kept in memory until they can be. The log stays in
-// service, but until then its recovery point does not rise and no producer snapshot is taken.
+// Entries of a transaction index that cannot be written are kept in memory until they can be. The log stays in service,
+// but until then its recovery point does not rise and no producer snapshot is taken.
 
-// unfinishedLogs are the logs of a data directory that have something to finish.
+// unfinishedLogs lists the logs of a data directory that have a half-done operation or unwritten transaction index
+// entries.
 type unfinishedLogs struct {
 	mu   sync.Mutex
 	logs []*Log
@@ -35,9 +36,9 @@ func (u *unfinishedLogs) take() []*Log {
 	return logs
 }
 
-// finishLocked runs rest, the remaining steps of an operation that must not stay half done. After an error, rest can
-// be called again and continues where it failed. If it cannot be completed now, the log goes out of service until it
-// is.
+// finishLocked calls the function rest, which performs the remaining steps of an operation that must not stay half done.
+// That function must be able to resume after an error. If the steps cannot be completed now, the log goes out of service
+// until a retry completes them.
 func (l *Log) finishLocked(op string, rest func() error) error {
 	err := insist(rest)
 	if !errors.As(err, new(*unfinishedError)) {
@@ -106,7 +107,7 @@ func (d *dataDir) finishLogs() {
 func (l *Log) oweTxnsLocked(err error) {
 	dir := l.location.Load().dir
 	if isFull(err) {
-		dir.noteFull(err) // refuses records, so that not many entries gather in memory
+		dir.noteFull(err) // refuses appends, so that few entries accumulate in memory
 	}
 	if !l.owesTxns {
 		l.owesTxns = true
@@ -114,7 +115,7 @@ func (l *Log) oweTxnsLocked(err error) {
 	}
 }
 
-// settleTxnsLocked writes what the transaction indexes lack.
+// settleTxnsLocked writes the transaction index entries that are so far only in memory.
 func (l *Log) settleTxnsLocked() error {
 	if !l.owesTxns {
 		return nil

@@ -18,8 +18,8 @@ type Verification struct {
 	index      int  // in log.verifications, until it ends; guarded by log.mu
 }
 
-// firstSequence is the lowest sequence among the batches of a producer for which a verification has begun, or that were
-// refused, while the log does not know the producer yet.
+// firstSequence records the lowest sequence number seen from a producer that the log does not know yet. It covers batches
+// whose verification has started and batches that were refused.
 type firstSequence struct {
 	epoch    int16
 	sequence int32
@@ -121,7 +121,8 @@ func (l *Log) voidVerificationsLocked(marker *protocol.RecordBatch, transactionV
 	}
 }
 
-// voidAllVerificationsLocked is called when there may be markers of any producer in what was appended.
+// voidAllVerificationsLocked voids all verifications in progress. It is called after an append that may contain markers of
+// any producer.
 func (l *Log) voidAllVerificationsLocked() {
 	for _, v := range l.verifications {
 		v.void = true
