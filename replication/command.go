@@ -6,23 +6,23 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Action is what a [Command] asks of a replica.
+// Action is the operation that a [Command] applies to a replica.
 type Action int8
 
-// The actions that a controller asks for: those of Kafka's LeaderAndIsr and StopReplica.
+// The actions correspond to Kafka's LeaderAndIsr and StopReplica requests.
 const (
 	// BecomeLeader makes this broker the leader of the partition.
 	BecomeLeader Action = iota
 	// BecomeFollower makes this broker follow the command's leader, or wait for one.
 	BecomeFollower
-	// Stop ends the replica's service and keeps its log.
+	// Stop stops serving the replica and keeps its log.
 	Stop
-	// StopAndDelete ends the replica's service and deletes its log.
+	// StopAndDelete stops serving the replica and deletes its log.
 	StopAndDelete
 )
 
-// Command is what the controller decided for one replica of this broker. It does not depend on where the decision was
-// stored: the embedded metadata log, and a controller that sends requests, lead to the same commands.
+// Command is the controller's decision for one replica on this broker. Commands look the same whether they are derived
+// from the metadata log or arrive in a request from the controller.
 type Command struct {
 	protocol.TopicPartition
 	TopicID protocol.UUID // zero for a topic that has none
@@ -35,23 +35,23 @@ type Command struct {
 	Leader         int32 // -1: there is none
 	PartitionEpoch int32
 	Replicas       []int32
-	Adding         []int32 // those of Replicas that a reassignment adds
+	Adding         []int32 // the members of Replicas that a reassignment is adding
 	ISR            []int32
-	// IsNew is true if this broker has not hosted the replica before. If the log of an old replica is missing, it may be
-	// in a directory that is offline.
+	// IsNew is true if this broker has not hosted the replica before. If it is false and the log is missing, the log may
+	// be in a data directory that is offline.
 	IsNew bool
 
 	// TopicDeleted, for StopAndDelete, says that the whole topic is deleted.
 	TopicDeleted bool
 }
 
-// TopicSettings are the settings of a topic that its replicas follow.
+// TopicSettings are the topic settings that apply to the topic's replicas.
 type TopicSettings struct {
 	Log               *log.Config
 	MinInSyncReplicas int // min.insync.replicas
 }
 
-// CommandsFor converts the controller's commands for the replicas of one broker.
+// CommandsFor converts the metadata package's replica commands into Commands for the broker brokerID.
 func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 	commands := make([]Command, len(asked))
 	for i := range asked {

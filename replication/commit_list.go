@@ -17,7 +17,7 @@ type commitList struct {
 
 type commitWaiter struct {
 	offset int64
-	gaveUp *atomic.Bool // see Acknowledgement; or nil
+	gaveUp *atomic.Bool // the writer's Acknowledgement.GaveUp; may be nil
 	done   func(error)
 }
 
@@ -46,9 +46,9 @@ func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 // leastGaveUp is the minimum number of timed-out writers before the list is purged of them.
 const leastGaveUp = 64
 
-// noteGaveUp records that a writer has stopped waiting. Once half of the writers in the list have, it removes them.
-// Otherwise the list could grow without bound: the high watermark can stall for as long as a follower or the controller
-// does not respond, while clients keep sending requests.
+// noteGaveUp records that a writer has stopped waiting. Once half of the writers in the list have stopped, it removes
+// them. Otherwise the list could grow without bound: the high watermark can stall for as long as a follower or the
+// controller does not respond, while clients keep sending requests.
 func (c *commitList) noteGaveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,8 +60,8 @@ func (c *commitList) noteGaveUp() {
 	c.count.Store(int32(len(c.waiting)))
 }
 
-// reached completes the writers that wait for highWatermark or a lower offset, if the leader epoch in which it was
-// reached has not ended.
+// reached completes the writers that wait for highWatermark or a lower offset. It does nothing if leaderEpoch, the epoch
+// in which the high watermark got there, has ended.
 func (c *commitList) reached(leaderEpoch int32, highWatermark int64) {
 	if c.count.Load() == 0 {
 		return

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A log without leader epochs, which means one in an old message format, does not show where it diverges from the log of
-// a new leader. Both have all committed records. But a follower learns late what is committed, and after a crash its high
-// watermark is seconds old. Apache Kafka truncates to the high watermark at once: if the leader dies before the follower
-// has copied the rest again, committed records can be lost. So this follower keeps its log, fetches the records above its
-// high watermark, compares them with its own, and removes only what differs.
+// A log without leader epochs, which means one in an old message format, does not show where it diverges from the log of a
+// new leader. Both logs contain all committed records. But a follower's high watermark lags behind the leader's, and after
+// a crash it can be seconds old. Apache Kafka truncates to the high watermark at once: if the leader dies before the
+// follower has copied the rest again, committed records can be lost. So this follower keeps its log, fetches the records
+// above its high watermark, compares them with its own, and removes only what differs.
 
 // comparesFrom returns the offset from which the log must be compared with that of a new leader, -1 if it need not be.
 func (p *Partition) comparesFrom() int64 {

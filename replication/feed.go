@@ -20,7 +20,7 @@ type Feed struct {
 
 // FeedEntry is a partition in a feed.
 type FeedEntry struct {
-	Owner     any // the value by which the feed's owner knows the partition
+	Owner     any // the caller's own value for this partition, as passed to Add
 	feed      *Feed
 	partition *Partition
 	isChanged bool // Invariant: true while the entry is in feed.changed; guarded by feed.mu
@@ -34,7 +34,7 @@ func (f *Feed) Add(p *Partition, owner any) *FeedEntry {
 	return e
 }
 
-// IsOf reports whether the entry is that of p.
+// IsOf reports whether the entry belongs to partition p.
 func (e *FeedEntry) IsOf(p *Partition) bool { return e.partition == p }
 
 // Remove takes the partition out of the feed.
@@ -45,7 +45,7 @@ func (e *FeedEntry) Remove() {
 	e.partition.waiters.removeFeeds()
 }
 
-// Mark makes the next Take return the entry, because the last fetch did not read all there is.
+// Mark makes the next Take return the entry. It is used when the last fetch did not read all available records.
 func (e *FeedEntry) Mark() {
 	if wake := e.mark(); wake != nil {
 		wake()
@@ -78,8 +78,8 @@ func (f *Feed) Take() []*FeedEntry {
 	return changed
 }
 
-// Wait calls wake once, when a partition changes. If some have changed already, it reports false and never calls wake.
-// wake must not block.
+// Wait arranges for wake to be called once, when a partition changes. If a partition has already changed, Wait returns
+// false and never calls wake. The callback must not block.
 func (f *Feed) Wait(wake func()) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -90,7 +90,7 @@ func (f *Feed) Wait(wake func()) bool {
 	return true
 }
 
-// Interrupt wakes the fetch that waits, though nothing has changed.
+// Interrupt wakes the waiting fetch even though nothing has changed.
 func (f *Feed) Interrupt() {
 	f.mu.Lock()
 	wake := f.wake
@@ -146,7 +146,7 @@ func (l *waiterList) removeFeeds() {
 	l.dropFeedsLocked()
 }
 
-// dropFeedsLocked removes the entries of feeds that have ended.
+// dropFeedsLocked drops the entries that have been removed or whose feed is closed.
 func (l *waiterList) dropFeedsLocked() {
 	kept := l.feeds[:0]
 	for _, e := range l.feeds {

@@ -19,34 +19,34 @@ type fetcher struct {
 	wake    chan struct{} // holds one token while changes is not empty
 
 	mu      sync.Mutex
-	changes map[*Partition]int32 // the leader epochs to follow from now on, noLeader to stop
+	changes map[*Partition]int32 // pending changes: the leader epoch in which to follow each partition, or noLeader to stop
 
 	// The fields below are used only by the fetcher's goroutine.
 	conn       LeaderConnection
 	session    followSession
 	partitions map[*Partition]*followed
 	byKey      map[followKey]*followed
-	touched    map[*followed]struct{} // those whose state may have changed since the last request
-	delayed    map[*followed]struct{} // those that wait after an error
+	touched    map[*followed]struct{} // partitions whose state may have changed since the last request
+	delayed    map[*followed]struct{} // partitions that are left out of fetches until their notBefore time
 	startsSeen time.Time              // when noticeLogStarts last checked all partitions
 	logsFailed int64                  // log.Manager.Failures when noticeFailures last checked all partitions
-	failures   int                    // of the connection, in a row
+	failures   int                    // consecutive failures of the connection
 	byNames    bool                   // the leader does not support topic ids in Fetch
 }
 
-// followed is a partition that a fetcher copies.
+// followed is the fetcher's state for one partition that it replicates.
 type followed struct {
 	*Partition
 	leaderEpoch int32
 	logStart    int64 // the log start offset last sent to the leader
-	puzzled     int   // how often in a row the leader has refused an offset that is inside its log
-	noEpochs    bool  // the leader keeps no leader epochs of the partition's records
+	puzzled     int   // consecutive OFFSET_OUT_OF_RANGE errors for an offset that is inside the leader's log
+	noEpochs    bool  // the leader has no leader epochs for this partition
 	// compared is the offset up to which the log is known to match the leader's, or -1 if no comparison is in progress.
 	// See compare.go.
 	compared  int64
 	fenced    bool      // the leader has a newer epoch; wait for the controller's command
-	failures  int       // in a row
-	notBefore time.Time // after an error
+	failures  int       // consecutive failures of this partition
+	notBefore time.Time // the partition is not fetched before this time
 }
 
 func newFetcher(m *Manager, source int32) *fetcher {
@@ -132,7 +132,7 @@ func mustSyncFirst(l *log.Log) bool {
 	return l.Config().Durable == log.DurableOn && l.DurableOffset() < l.LogEndOffset()
 }
 
-// failed ends the connection after an error and returns when to try again.
+// failed closes the connection after an error and returns the time at which to retry.
 func (f *fetcher) failed(err error) (until time.Time) {
 	f.disconnect()
 	f.failures++
@@ -148,8 +148,8 @@ func (f *fetcher) backoff(failures int) time.Duration {
 	return min(10*time.Millisecond<<min(failures-1, 10), f.manager.opts.FetchBackoff)
 }
 
-// isReported reports whether to log a failure, by its number in a row: the first, the second, the fourth, the eighth and
-// so on.
+// isReported reports whether to log a failure, given the number of consecutive failures. The first, second, fourth, eighth
+// and so on are logged.
 func isReported(failures int) bool { return failures&(failures-1) == 0 }
 
 // pause blocks until the given time or until a change arrives. A zero time means no timeout.
@@ -266,8 +266,8 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 	return r, until
 }
 
-// logStartsPeriod is how often a fetcher checks whether retention has moved log start offsets here. The next fetch
-// reports them, so that the leader sends no consumer here for records that are deleted.
+// logStartsPeriod is how often a fetcher checks whether retention has advanced the local log start offsets. The next fetch
+// reports the new offsets, so that the leader does not redirect consumers to this replica for records that it has deleted.
 const logStartsPeriod = 5 * time.Second
 
 func (f *fetcher) noticeLogStarts(now time.Time) {
@@ -339,14 +339,14 @@ func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
 	return s
 }
 
-// send sends a request and returns the answer.
+// send sends a fetch request, connecting first if necessary, and returns the response.
 func (f *fetcher) send(ctx context.Context, r *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	if err := f.connect(ctx); err != nil {
 		return nil, err
 	}
 	response, err := f.conn.Fetch(ctx, r)
 	if err == nil && f.session.usesIDs && r.Version <= fetchVersionByNames {
-		f.byNames = true // the connection has lowered the version
+		f.byNames = true // the connection fell back to a version without topic ids
 	}
 	return response, err
 }
@@ -462,7 +462,7 @@ func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr err
 		return err, connErr
 	}
 	if start > p.compared && p.compared >= 0 && start <= l.LogEndOffset() {
-		p.compared = start // the leader has deleted what comes before, so there is nothing to compare it with
+		p.compared = start // the leader has deleted the earlier records, so they cannot be compared
 		return nil, nil
 	}
 	if start <= l.LogEndOffset() {
@@ -472,9 +472,9 @@ func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr err
 }
 
 // doWithoutEpochs handles a leader that refuses an offset although it is inside its log. Such a leader does not know the
-// leader epoch of the follower's last record: Apache Kafka keeps no epochs for topics in old message formats. From now on
-// requests name no epoch. Only committed records are sure to be equal, so the log is compared with the leader's from the
-// high watermark on.
+// leader epoch of the follower's last record: Apache Kafka keeps no epochs for topics in old message formats. After three
+// such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
+// then compared with the leader's, starting at the high watermark.
 func (f *fetcher) doWithoutEpochs(p *followed) error {
 	if p.puzzled++; p.puzzled < 3 || p.noEpochs {
 		return nil // retry first: the leader's log may have grown since the error

@@ -31,7 +31,7 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	return err
 }
 
-// Lag is how many committed records this broker has yet to copy from the leader; 0 if it leads.
+// Lag returns the number of committed records that this broker has yet to copy from the leader, or 0 if it is the leader.
 func (p *Partition) Lag() int64 {
 	role := p.role.Load()
 	l, err := p.Log()
@@ -52,7 +52,7 @@ func (p *Partition) followedHighWatermark(l *log.Log, highWatermark, lastStable 
 	p.waiters.grown(g)
 }
 
-// changeFollowed calls change with the log, which no other log can replace during the call.
+// changeFollowed calls change with the partition's log. The log cannot be replaced during the call.
 func (p *Partition) changeFollowed(change func(*log.Log) error) error {
 	p.gate.RLock()
 	defer p.gate.RUnlock()

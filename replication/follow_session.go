@@ -5,17 +5,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// followSession is the follower's side of an incremental fetch session (KIP-227): a request
-// names only the partitions whose state has changed since the last one. It is pure.
+// followSession is the follower's side of an incremental fetch session (KIP-227): a request names only the partitions
+// whose state has changed since the last one. It does no I/O.
 type followSession struct {
 	id    int32
-	epoch int32 // of the next request; 0 begins a new session
-	// usesIDs is true if requests name topics by id, which they do unless a topic has none.
+	epoch int32 // session epoch of the next request; 0 starts a new session
+	// usesIDs is true if requests identify topics by id. They do so unless a topic has no id or the leader does not
+	// support ids.
 	usesIDs bool
-	known   map[followKey]fetchState // what the leader knows of the session's partitions
+	known   map[followKey]fetchState // the state last sent to the leader for each partition in the session
 }
 
-// followKey names a partition in a session: by topic id, or by name if that is not used.
+// followKey identifies a partition in a session: by topic id, or by topic name if the session does not use ids.
 type followKey struct {
 	name      string
 	id        protocol.UUID
@@ -29,11 +30,11 @@ func (s *followSession) keyOf(p *Partition) followKey {
 	return followKey{name: p.Topic, partition: p.Partition}
 }
 
-// fetchState is what a fetch says of one partition.
+// fetchState holds the values that a fetch request sends for one partition.
 type fetchState struct {
 	leaderEpoch  int32
 	offset       int64
-	lastEpoch    int32 // of the last record before offset; -1 if unknown
+	lastEpoch    int32 // leader epoch of the last record before offset; -1 if unknown
 	logStart     int64
 	maxBytes     int32
 	topic        string
@@ -56,7 +57,8 @@ func (s *followSession) begin(usesIDs bool) {
 	s.epoch, s.usesIDs, s.known = 0, usesIDs, map[followKey]fetchState{}
 }
 
-// request returns the request that brings the session to the states given.
+// request builds the next fetch request from the given partition states. It includes only the states that differ from what
+// the leader already knows.
 func (s *followSession) request(states map[followKey]fetchState) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = fetchVersion

@@ -31,7 +31,7 @@ type isrUpdates struct {
 	shrinks, expands atomic.Int64 // ISR changes that the controller has accepted
 }
 
-// ISRChanges returns how often the leaders of this broker have made ISRs smaller and larger.
+// ISRChanges returns the number of ISR shrinks and expansions made by partition leaders on this broker.
 func (m *Manager) ISRChanges() (shrinks, expands int64) {
 	return m.isrs.shrinks.Load(), m.isrs.expands.Load()
 }
@@ -90,7 +90,7 @@ func (u *isrUpdates) ask(ctx context.Context) (done bool) {
 	return r.Answered(u.manager.opts.Controller.AlterPartition(ctx, r.AlterPartition)) && !waits
 }
 
-// ISRRequest asks the controller for the ISRs that the leaders of a broker propose.
+// ISRRequest is an AlterPartition request with the ISR changes that this broker's partition leaders propose.
 type ISRRequest struct {
 	metadata.AlterPartition
 	updates *isrUpdates
@@ -98,12 +98,13 @@ type ISRRequest struct {
 	pending map[*Partition]isrUpdate
 }
 
-// next returns the request to send now, or nil if there is none. waits reports whether a proposal was postponed.
+// next returns the request to send now, or nil if there is none. The result waits reports whether a proposal was
+// postponed.
 //
-// The proposal of a leader whose log has failed is postponed: one of its followers has to replace it, and they cannot
-// fetch until then. The proposal is kept, because the log may return to service before there is a new leader, and the
-// leader makes no other proposal until this one is answered. Nor can the leader drop it, because the controller may have
-// accepted it even though no response arrived.
+// The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
+// because one of them has to take over. The proposal is kept, because the log may return to service before there is a new
+// leader, and the leader makes no other proposal until this one is answered. Nor can the leader drop it, because the
+// controller may have accepted it even though no response arrived.
 func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
@@ -216,7 +217,7 @@ func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bo
 		}
 		p.adoptISR(r.State)
 	case r.Err == nil:
-		p.tell(u.leaderEpoch, refused, 0) // the controller had that ISR already
+		p.tell(u.leaderEpoch, refused, 0) // the controller already had that ISR
 	case !errors.As(r.Err, &code):
 		return false
 	case code == protocol.ErrIneligibleReplica, code == protocol.ErrOperationNotAttempted:
@@ -238,7 +239,7 @@ func (p *Partition) adoptISR(state *metadata.Partition) {
 	defer p.mu.Unlock()
 	role := *p.role.Load()
 	if role.LeaderEpoch != state.LeaderEpoch || role.Leader != state.Leader || role.PartitionEpoch >= state.PartitionEpoch {
-		return // a command came first, or one with a new leader epoch will come
+		return // a command has already delivered this state, or one with a new leader epoch is on its way
 	}
 	role.PartitionEpoch, role.ISR, role.Replicas = state.PartitionEpoch, state.ISR, state.Replicas
 	p.setRole(&role) // the leader epoch is the same, so there is nothing that can fail

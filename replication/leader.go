@@ -6,25 +6,26 @@ import (
 )
 
 // leader decides, for one partition that this broker leads in one leader epoch, how far the records are committed and
-// which replicas should be in sync. It is pure: the caller reports each event by step and carries out what step returns.
+// which replicas should be in sync. It does no I/O: the caller passes each event to the step method and acts on the
+// result.
 //
-// A replica has proven an offset when it fetches from there: it has everything below. The high watermark is the smallest
-// proven offset over the in-sync replicas. While a change of the ISR is on its way to the controller, the members of both
-// ISRs count.
+// A fetch at an offset proves that the replica has all records below it, so we call that the replica's proven offset. The
+// high watermark is the smallest proven offset over the in-sync replicas. While a change of the ISR is on its way to the
+// controller, the high watermark waits for the members of both the old and the proposed ISR.
 //
 // A follower joins the ISR only by a fetch, never because time passes: only a fetch proves that its log still works and
-// has all its records. A follower that has left the ISR counts for nothing until it fetches again. The leader does not
-// know why the controller removed it: its disk may have failed, or it may have restarted and lost records.
+// has all its records. A follower that has left the ISR is ignored until it fetches again. The leader does not know why
+// the controller removed it: its disk may have failed, or it may have restarted and lost records.
 type leader struct {
 	self       int32
 	epochStart int64 // log end offset at which the leader epoch began
 	maxLag     time.Duration
-	// eligible reports whether a broker may be in an ISR, in the registration that has this epoch.
+	// eligible reports whether a broker with the given broker epoch may be in an ISR.
 	eligible func(broker int32, epoch int64) bool
 
 	partitionEpoch int32
-	isr            []int32 // as the controller has it
-	proposed       []int32 // the ISR that the controller was asked for; nil if none is on its way
+	isr            []int32 // the ISR that the controller has confirmed
+	proposed       []int32 // the ISR proposed to the controller; nil if no proposal is pending
 	minInSync      int
 	proposeFrom    time.Time // after a rejection, no new proposal is made before this time
 
@@ -36,12 +37,12 @@ type leader struct {
 // follower is what the leader knows of another replica.
 type follower struct {
 	broker        int32
-	epoch         int64 // of the broker's registration, by its newest fetch; -1 if unknown
-	proven        int64 // -1 until its first fetch, and again when it has left the ISR
+	epoch         int64 // broker epoch in its latest fetch; -1 if unknown
+	proven        int64 // offset of its latest fetch; -1 before the first fetch and after it leaves the ISR
 	logStart      int64
-	fetched       time.Time // when its newest fetch came
+	fetched       time.Time // time of its latest fetch
 	logEndAtFetch int64     // the leader's log end offset at that fetch
-	caughtUp      time.Time // the newest moment at which it is known to have had everything
+	caughtUp      time.Time // the latest time at which it is known to have had the whole log
 	hungUp        time.Time // when it closed its connection; zero if it has fetched since
 	left          time.Time // when it left the ISR; fetches that arrived earlier are ignored, even if still waiting
 }
@@ -52,13 +53,13 @@ type event struct {
 	kind eventKind
 	now  time.Time
 
-	logEnd int64 // appended, fetched: of the leader
+	logEnd int64 // appended, fetched: the leader's log end offset
 
-	offset      int64 // appended: the first; fetched: the one asked for
+	offset      int64 // appended: the first appended offset; fetched: the fetch offset
 	broker      int32 // fetched, disconnected: the follower
 	brokerEpoch int64
 	logStart    int64
-	asked       time.Time // fetched: when the request came
+	asked       time.Time // fetched: when the request arrived
 
 	partitionEpoch int32   // controllerDecided, proposalRefused
 	isr, replicas  []int32 // controllerDecided
@@ -69,23 +70,23 @@ type eventKind uint8
 
 const (
 	appended          eventKind = iota // records were appended
-	fetched                            // a follower asks for records from offset on
+	fetched                            // a follower has sent a fetch
 	disconnected                       // a follower has closed its connection
 	ticked                             // time has passed
-	controllerDecided                  // the partition has this ISR now, by a command or as the answer to a proposal
+	controllerDecided                  // a command, or the response to a proposal, has delivered a new ISR
 	proposalRefused                    // the controller has refused the proposal made in this partition epoch
-	minInSyncChanged                   // min.insync.replicas has another value
+	minInSyncChanged                   // min.insync.replicas has changed
 )
 
-// proposal is an ISR that a leader asks the controller for.
+// proposal is an ISR change that a leader requests from the controller.
 type proposal struct {
 	partitionEpoch int32 // of the state on which the proposal is based
 	isr            []int32
-	brokerEpochs   []int64 // of isr, -1 where unknown
+	brokerEpochs   []int64 // broker epoch of each member of isr, -1 if unknown
 	isExpansion    bool
 }
 
-// refusedBackoff is for how long a leader proposes nothing after a refusal.
+// refusedBackoff is how long a leader waits after a rejected proposal before it makes another.
 const refusedBackoff = 500 * time.Millisecond
 
 // newLeader begins a leader epoch at logEnd, with the ISR of a controllerDecided event.
@@ -137,7 +138,8 @@ func (l *leader) step(e event) (highWatermark int64, wish *proposal) {
 	return l.highWatermark, wish
 }
 
-// isSettled reports whether ticks change nothing: all followers are in sync and have everything.
+// isSettled reports whether ticked events can be skipped, because no proposal is pending and all followers are in the ISR
+// and have the whole log.
 func (l *leader) isSettled() bool {
 	if l.proposed != nil || len(l.isr) != len(l.followers)+1 {
 		return false
@@ -200,14 +202,14 @@ func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
 	return f.proven == l.logEnd || now.Sub(f.caughtUp) <= l.maxLag && !l.isGone(f, now)
 }
 
-// hungUpPatience is how long writers wait for a follower that has closed its connection. A follower that has only lost
-// the connection comes back sooner; those of Apache Kafka do so after a second.
+// hungUpPatience is how long writers wait for a follower that has closed its connection. A follower that has only lost the
+// connection reconnects sooner than this; Apache Kafka's followers reconnect after one second.
 const hungUpPatience = 1500 * time.Millisecond
 
 // isGone reports whether the process of a follower has probably ended. The follower has closed its connection, has not
 // come back within hungUpPatience, and has lacked records for at least a third of that time. Without this rule acks=all
-// would wait until the follower's session with the controller expires, which takes seconds. An in-sync follower is never
-// gone if the ISR would have fewer than min.insync.replicas members without it.
+// would wait until the follower's session with the controller expires, which takes seconds. isGone returns false for an
+// in-sync follower if the ISR would have fewer than min.insync.replicas members without it.
 func (l *leader) isGone(f *follower, now time.Time) bool {
 	return !f.hungUp.IsZero() && now.Sub(f.hungUp) >= hungUpPatience && now.Sub(f.caughtUp) >= hungUpPatience/3 &&
 		(len(l.isr) > l.minInSync || !slices.Contains(l.isr, f.broker))
@@ -248,8 +250,8 @@ func (l *leader) expand(f *follower, now time.Time) *proposal {
 	return l.propose(append(slices.Clone(l.isr), f.broker))
 }
 
-// expel proposes to remove an in-sync follower that lacks committed records, because its disk has lost some. If it were
-// elected, all replicas would lose them.
+// expel proposes to remove an in-sync follower that lacks committed records, which means that it has lost data on its
+// disk. If that follower became leader, all replicas would lose those records.
 func (l *leader) expel(f *follower, now time.Time) *proposal {
 	if l.proposed != nil || f.proven >= l.highWatermark || !slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) {
 		return nil

@@ -15,14 +15,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a Manager. Logs is required; the zero value of the others means their default.
+// Options configures a Manager. Logs is required. For the other fields, the zero value selects the default.
 type Options struct {
 	BrokerID int32
 	Logs     *log.Manager
-	Logger   *slog.Logger // discards
+	Logger   *slog.Logger // by default, output is discarded
 
-	// Controller is asked for changes of ISRs. It is required where partitions have more than
-	// one replica.
+	// Controller receives the proposed ISR changes. It is required if any partition has more than one replica.
 	Controller Controller
 	// BrokerEpoch returns the epoch of this broker's registration. The default returns -1.
 	BrokerEpoch func() int64
@@ -31,11 +30,11 @@ type Options struct {
 	IsEligible func(broker int32, epoch int64) bool
 	// IsAlive reports whether a broker is registered and not fenced. By default every broker is.
 	IsAlive func(broker int32) bool
-	// ReplicaLagMax is for how long an in-sync replica may be behind: replica.lag.time.max.ms, 30 s.
+	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
+	// default is 30 s.
 	ReplicaLagMax time.Duration
 
-	// Connect opens a connection to a broker whose partitions are followed. Without it nothing
-	// is followed.
+	// Connect opens a connection to a leader broker. If it is nil, this broker does not fetch from any leader.
 	Connect func(ctx context.Context, broker int32) (LeaderConnection, error)
 	// The limits of a follower's fetch, in field order, with their defaults: replica.fetch.response.max.bytes (10 MiB),
 	// replica.fetch.max.bytes (1 MiB), replica.fetch.min.bytes (1) and replica.fetch.wait.max.ms (500 ms).
@@ -85,8 +84,8 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Manager has the partitions that this broker hosts, and carries out the controller's commands for them. Lookups may come
-// from any goroutine.
+// Manager holds the partitions that this broker hosts, and executes the controller's commands for them. Its lookup methods
+// may be called from any goroutine.
 type Manager struct {
 	opts     Options
 	isrs     *isrUpdates
@@ -94,8 +93,8 @@ type Manager struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
-	applying        sync.Mutex // one Apply or Configure at a time; before mu
-	controllerEpoch int32      // of the newest command; this field and the next two are guarded by applying
+	applying        sync.Mutex // serializes Apply and Configure; locked before mu
+	controllerEpoch int32      // from the newest command; the applying mutex guards this field and the next two
 	settingsOf      func(topic string) TopicSettings
 	unready         map[*Partition]bool // partitions for startUnready to retry; true if the replica was in sync before
 
@@ -146,8 +145,8 @@ func (m *Manager) tick(ctx context.Context) {
 }
 
 // RunTick makes the leaders of this broker check whether their followers have kept up. It skips leaders whose log has
-// failed: their followers cannot keep up, and the next leader has to be one of them. It also tries again to start
-// partitions that could not be started.
+// failed. Their followers cannot keep up, but must stay in the ISR because one of them has to become the next leader. It
+// also tries again to start partitions that could not be started.
 func (m *Manager) RunTick() {
 	m.startUnready()
 	now := m.opts.Now()
@@ -359,7 +358,7 @@ func (m *Manager) hosted(c *Command) *hostedTopic {
 	return &hostedTopic{name: c.Topic, id: c.TopicID}
 }
 
-// publish lets lookups find the partitions of a topic.
+// publish makes the given partitions of a topic visible to lookups. If there are none, it removes the topic.
 func (m *Manager) publish(t *hostedTopic, partitions []*Partition) {
 	empty := true
 	for _, p := range partitions {
@@ -427,7 +426,8 @@ func (m *Manager) create(c *Command, cfg *log.Config, traffic *Traffic) *Partiti
 	return p
 }
 
-// isOld reports whether the replica of a broker was in sync before the command, and may have had records.
+// isOld reports whether the broker already had the replica before this command and is in its ISR, so that its log may have
+// contained records.
 func isOld(c *Command, broker int32) bool { return !c.IsNew && slices.Contains(c.ISR, broker) }
 
 func isTemporary(err error) bool {
@@ -439,7 +439,7 @@ func isTemporary(err error) bool {
 // or file descriptors were short. Otherwise a topic that was created while the disk was full would stay offline.
 func (m *Manager) startUnready() {
 	if !m.applying.TryLock() {
-		return // the next tick does it
+		return // the next tick retries
 	}
 	defer m.applying.Unlock()
 	for p, inSync := range m.unready {
@@ -483,8 +483,9 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 			l.SetConfig(cfg)
 			return l, nil
 		}
-		// The log is of an earlier topic with the same name, or may be, because its id is unreadable. In both cases the
-		// leader has all records. The data is set aside and not removed, because no command asked for that.
+		// The log belongs to an earlier topic with the same name, or might, because its topic id is unreadable. In both
+		// cases the leader has all the records. The directory is renamed as a stray and not deleted, because no command
+		// requested a deletion.
 		m.opts.Logger.Warn("a log of another topic id, or of an unreadable one, is in the way and is set aside", "topic", p.Topic,
 			"partition", p.Partition, "found", l.TopicID().String(), "expected", p.TopicID.String(), "dir", l.Dir())
 		if err := m.opts.Logs.MarkStray(p.TopicPartition); err != nil {

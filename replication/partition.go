@@ -14,8 +14,8 @@ import (
 
 // Partition is one replica that this broker hosts.
 //
-// Lock order: Partition.mu, then gate, leaderMu, then the log's own. waiters.mu, committed.mu
-// and lowWatermark.mu are leaves.
+// Lock order: Partition.mu, then gate, leaderMu, then the log's own. waiters.mu, committed.mu and lowWatermark.mu are leaf
+// locks: no other lock is taken while one of them is held.
 type Partition struct {
 	// Constant after open.
 	protocol.TopicPartition
@@ -25,10 +25,10 @@ type Partition struct {
 
 	role atomic.Pointer[Role] // swapped whole, with mu held
 	log  atomic.Pointer[log.Log]
-	// openErr says why there is no log. Read when log is nil.
+	// openErr is the reason why there is no log. It is read only when the log field is nil.
 	openErr atomic.Pointer[error]
 
-	// leaderHighWatermark is what the leader last told this follower.
+	// leaderHighWatermark is the high watermark in the leader's latest fetch response to this follower.
 	leaderHighWatermark atomic.Int64
 
 	waiters   waiterList
@@ -54,14 +54,14 @@ type Partition struct {
 type Traffic struct {
 	MessagesIn atomic.Int64 // records appended here as the leader
 	BytesIn    atomic.Int64 // size of those records
-	BytesOut   atomic.Int64 // of records fetched; the handler of a fetch adds to it
+	BytesOut   atomic.Int64 // size of the records fetched; updated by the Fetch handler
 
-	// The handlers of requests count these.
+	// The request handlers update these counters.
 	Produces, FailedProduces atomic.Int64
 	Fetches, FailedFetches   atomic.Int64
 }
 
-// noLeader is the leader of a partition that has none.
+// noLeader is the leader id of a partition without a leader.
 const noLeader int32 = -1
 
 // Role is the controller's state of a partition, as far as the replica here needs it. It is immutable.
@@ -70,7 +70,7 @@ type Role struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	Replicas       []int32
-	Adding         []int32 // those of Replicas that a reassignment adds
+	Adding         []int32 // the members of Replicas that a reassignment is adding
 	ISR            []int32
 	MinISR         int // min.insync.replicas, at most the number of replicas
 }
@@ -95,7 +95,7 @@ func (p *Partition) IsOf(topicID protocol.UUID) bool {
 	return p.TopicID == topicID || p.TopicID.IsZero()
 }
 
-// Role returns the role in force.
+// Role returns the current role.
 func (p *Partition) Role() *Role { return p.role.Load() }
 
 // Log returns the partition's log, or the reason why there is none.
@@ -118,9 +118,9 @@ func (p *Partition) Err() error {
 	return err
 }
 
-// HasFailed reports whether other brokers have to serve the partition, because its log here is offline. If this replica
-// is the only one in sync and its log only lacks disk space, memory or file descriptors, it has not failed: the log is
-// back in service as soon as they are there.
+// HasFailed reports whether other brokers have to serve the partition, because its log here is offline. If this replica is
+// the only one in sync and its log only lacks disk space, memory or file descriptors, it has not failed: the log is back
+// in service as soon as they are available again.
 func (p *Partition) HasFailed() bool {
 	err := p.Err()
 	if err == nil || errors.Is(err, log.ErrClosed) { // a log is closed when another one has replaced it
@@ -129,8 +129,9 @@ func (p *Partition) HasFailed() bool {
 	return !isTemporary(err) || len(p.Role().ISR) > 1
 }
 
-// Leader returns the log if this broker leads the partition. currentLeaderEpoch is the leader epoch that the request
-// names, -1 if it names none. An epoch older than ours is fenced; a newer one is not known here yet (KIP-320).
+// Leader returns the log if this broker leads the partition. currentLeaderEpoch is the leader epoch from the request, or
+// -1 if the request has none. An epoch older than the partition's gives FENCED_LEADER_EPOCH, and a newer one gives
+// UNKNOWN_LEADER_EPOCH (KIP-320).
 func (p *Partition) Leader(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	role := p.role.Load()
 	err := role.checkEpoch(currentLeaderEpoch)
@@ -160,7 +161,7 @@ func (p *Partition) Replica(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 
 func (r *Role) checkEpoch(currentLeaderEpoch int32) error {
 	switch {
-	case currentLeaderEpoch == -1: // only -1 means that none is named
+	case currentLeaderEpoch == -1: // only -1 means "no epoch"; other negative values are fenced
 		return nil
 	case currentLeaderEpoch < r.LeaderEpoch:
 		return protocol.ErrFencedLeaderEpoch
@@ -286,8 +287,8 @@ func (p *Partition) appended(leaderEpoch int32, firstOffset, size, records int64
 	p.tell(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
 }
 
-// DivergingEpoch returns where a follower's log diverges from the leader's log l, nil if it does not (KIP-595). The
-// follower fetches from offset, and its last record is of lastFetchedEpoch.
+// DivergingEpoch returns where a follower's log diverges from the leader's log l, nil if it does not (KIP-595). The other
+// arguments are the leader epoch of the follower's last record and the follower's fetch offset.
 func DivergingEpoch(l *log.Log, lastFetchedEpoch int32, offset int64) (*protocol.EpochEndOffset, error) {
 	if lastFetchedEpoch < 0 {
 		return nil, nil
@@ -306,13 +307,13 @@ func DivergingEpoch(l *log.Log, lastFetchedEpoch int32, offset int64) (*protocol
 type FollowerFetch struct {
 	Broker         int32
 	BrokerEpoch    int64 // -1 if the request does not carry it
-	Offset         int64 // the follower has everything below
+	Offset         int64 // the fetch offset; the follower has all records below it
 	LogStartOffset int64
-	Received       time.Time // when the request came; now if zero
+	Received       time.Time // when the request arrived; zero means now
 }
 
-// NoteFetch notes what a follower has, as its fetch proves. The caller must have checked that the follower's log does not
-// diverge from the log that this broker leads in leaderEpoch.
+// NoteFetch records how far a follower has replicated, according to its fetch. The caller must have checked that the
+// follower's log does not diverge from the log that this broker leads in leaderEpoch.
 func (p *Partition) NoteFetch(leaderEpoch int32, f FollowerFetch) error {
 	role := p.role.Load()
 	if f.Broker == p.brokerID || !slices.Contains(role.Replicas, f.Broker) {
@@ -328,9 +329,9 @@ func (p *Partition) NoteFetch(leaderEpoch int32, f FollowerFetch) error {
 	return nil
 }
 
-// tell passes an event to the leader core, if this broker still leads in leaderEpoch, and carries out the result: it
-// raises the high watermark, wakes waiting requests, and asks the controller for another ISR. written is how many bytes
-// the log has grown by.
+// tell passes an event to the [leader] state machine, if this broker still leads in leaderEpoch, and acts on the result:
+// it raises the high watermark, wakes waiting requests, and proposes an ISR change to the controller. The argument written
+// is the number of bytes by which the log has grown.
 func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	p.leaderMu.Lock()
 	l := p.log.Load()
@@ -398,8 +399,8 @@ func (p *Partition) Wake() { p.waiters.grown(growth{wakeAll, wakeAll, wakeAll}) 
 type Acknowledgement struct {
 	LeaderEpoch int32 // in which the records were appended
 	Offset      int64 // one past the last record
-	Replicated  bool  // on every in-sync replica: below the high watermark
-	Synced      bool  // on this broker's disk, even if the topic's settings do not require it
+	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
+	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
 	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
 	// callback may never be called.
 	GaveUp *atomic.Bool
@@ -529,13 +530,13 @@ func (p *Partition) syncAlone(before, now *Role) {
 	}
 }
 
-// event returns the role as an event for the leader core.
+// event converts the role into an event for the [leader] state machine.
 func (r *Role) event(now time.Time) event {
 	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, now: now}
 }
 
-// beginEpoch applies a role with another leader epoch. The log refuses later appends of the epoch before, and the writers
-// that wait in it get an error.
+// beginEpoch applies a role with a new leader epoch. From then on the log refuses appends from the previous epoch, and the
+// writers still waiting in that epoch get an error.
 func (p *Partition) beginEpoch(role *Role) error {
 	leads := role.Leader == p.brokerID
 	p.leaderMu.Lock()
@@ -579,7 +580,7 @@ func (p *Partition) begin(l *log.Log) error {
 	return p.beginEpoch(p.role.Load())
 }
 
-// close ends the partition's service: it was deleted, or moved away.
+// close stops serving the partition, because it was deleted or moved to another broker.
 func (p *Partition) close(reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -598,7 +599,7 @@ func (p *Partition) close(reason error) {
 }
 
 // Replace replaces the partition's log, for a move between data directories. It calls swap while role changes and appends
-// are blocked. If swap has a new log, it passes that log to its taken argument. Replace reports whether it did.
+// are blocked. To install a new log, swap passes it to the callback named taken. Replace reports whether that happened.
 func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

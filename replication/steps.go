@@ -12,14 +12,14 @@ import (
 // simulation calls them, on its own schedule, for managers created with NoBackground. They must not be called concurrently
 // on the same manager.
 
-// NextISRRequest returns what to ask the controller for, or nil if there is nothing. The
-// answer goes to [ISRRequest.Answered].
+// NextISRRequest returns the next request for the controller, or nil if no ISR change is pending. The caller passes the
+// response to [ISRRequest.Answered].
 func (m *Manager) NextISRRequest() *ISRRequest {
 	r, _ := m.isrs.next()
 	return r
 }
 
-// Sources returns the brokers from which partitions are fetched, or were, ascending.
+// Sources returns, in ascending order, the brokers from which this broker fetches or has fetched partitions.
 func (m *Manager) Sources() []int32 {
 	m.fetchers.mu.Lock()
 	defer m.fetchers.mu.Unlock()

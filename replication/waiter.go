@@ -80,10 +80,10 @@ func (w *Waiter) leave() {
 
 // waiterList is the waiters of one partition.
 type waiterList struct {
-	count atomic.Int32 // of places and feeds; read without mu, because most appends find no waiter
+	count atomic.Int32 // number of registered waiters and feed entries; read without mu, because most appends find none
 	mu    sync.Mutex
 	first *place
-	feeds []*FeedEntry // of followers
+	feeds []*FeedEntry // the partition's entries in the followers' fetch sessions
 }
 
 func (l *waiterList) add(p *place) {
@@ -121,7 +121,7 @@ type growth [3]int64
 // wakeAll is a growth that wakes every waiter.
 const wakeAll = math.MaxInt64 / 2
 
-// grown tells the waiters how much more can be read, and wakes those that have enough.
+// grown reports to the waiters how many more bytes can be read, and wakes the waiters that now have enough.
 func (l *waiterList) grown(g growth) {
 	if l.count.Load() == 0 {
 		return
