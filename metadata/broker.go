@@ -12,7 +12,7 @@ type Broker struct {
 	// Epoch identifies this registration. It fences requests that an earlier process of the same broker is still sending. It
 	// may be UnknownEpoch.
 	Epoch int64
-	// Incarnation is a new id for each start of the process.
+	// Incarnation is an id that changes each time the broker process starts.
 	Incarnation protocol.UUID
 	Endpoints   []Endpoint
 	// Rack is empty if the broker has none.
@@ -22,9 +22,9 @@ type Broker struct {
 	// LogDirs are the ids of the online log directories, and of missing directories that may still hold partitions of the
 	// broker.
 	LogDirs []protocol.UUID
-	// Fenced brokers lead nothing and are in no ISR.
+	// Fenced is true if the broker is fenced. A fenced broker leads no partition and cannot join an ISR.
 	Fenced bool
-	// InControlledShutdown brokers get no new leadership.
+	// InControlledShutdown is true while the broker is shutting down. It is then not elected as a leader.
 	InControlledShutdown bool
 }
 
@@ -53,7 +53,7 @@ func (b *Broker) Endpoint(name string) (Endpoint, bool) {
 	return Endpoint{}, false
 }
 
-// SecurityProtocol is Kafka's number of a listener's security protocol.
+// SecurityProtocol is Kafka's numeric id for a listener's security protocol.
 type SecurityProtocol int16
 
 // Kafka's security protocols.
@@ -96,7 +96,7 @@ type FeatureRange struct {
 // BrokerRegistration is what a broker sends to register when it starts.
 type BrokerRegistration struct {
 	ID          int32
-	ClusterID   string // must be the store's, or empty
+	ClusterID   string // must match the store's cluster id, or be empty
 	Incarnation protocol.UUID
 	Endpoints   []Endpoint
 	Rack        string
@@ -105,9 +105,9 @@ type BrokerRegistration struct {
 	// Fenced registers the broker without letting it lead; a Heartbeat unfences it. The only broker of a cluster may
 	// register unfenced, which saves a round trip.
 	Fenced bool
-	// PreviousEpoch is the epoch of the last registration if the broker knows that it stopped
-	// cleanly since, -1 if not (KIP-966). After an unclean stop the partitions that only
-	// this broker can lead get a new leader epoch.
+	// PreviousEpoch is the epoch of the broker's previous registration if the broker knows that it shut down cleanly, and
+	// -1 otherwise (KIP-966). After an unclean shutdown, the partitions that only this broker can lead get a new leader
+	// epoch.
 	PreviousEpoch int64
 }
 
@@ -115,7 +115,7 @@ type BrokerRegistration struct {
 type BrokerHeartbeat struct {
 	ID           int32
 	Epoch        int64
-	ImageVersion int64 // the version of the image that the broker serves
+	ImageVersion int64 // version of the metadata [Image] that the broker currently uses
 	WantFence    bool
 	WantShutDown bool
 	OfflineDirs  []protocol.UUID

@@ -1,6 +1,6 @@
 package metadata
 
-// ResourceType is Kafka's number of a kind of configured resource.
+// ResourceType is Kafka's numeric id for a kind of resource that has a configuration.
 type ResourceType int8
 
 // Kafka's kinds of configured resources. BrokerLoggerResource is never stored.
@@ -29,8 +29,8 @@ func (t ResourceType) String() string {
 	return "UNKNOWN"
 }
 
-// ConfigResource names something that has a configuration. The broker resource with the
-// empty name is the default of all brokers.
+// ConfigResource names something that has a configuration. The broker resource with an empty name holds the defaults for
+// all brokers.
 type ConfigResource struct {
 	Type ResourceType
 	Name string
@@ -83,17 +83,17 @@ type ConfigResult struct {
 	Err      error // nil, protocol.ErrorCode or *protocol.Error
 }
 
-// ConfigSchema is the part of the table of configuration keys that decisions need. broker/config provides it.
-// Implementations may be called by several goroutines at once.
+// ConfigSchema describes the configuration keys, as far as the controller needs to know them. Package broker/config
+// provides it. Implementations may be called by several goroutines at once.
 type ConfigSchema interface {
-	// IsList reports whether the key's type is a list, which append and subtract need. Unknown
-	// keys are not.
+	// IsList reports whether the key's value is a list, as ConfigAppend and ConfigSubtract require. It returns false for
+	// unknown keys.
 	IsList(t ResourceType, key string) bool
 	// DefaultValue returns the value of a key for a resource of type t that has not set it: the static value of this
-	// broker, else Kafka's default. Append starts from it.
+	// broker, else Kafka's default. ConfigAppend and ConfigSubtract start from this value if the key is not set.
 	DefaultValue(t ResourceType, key string) (string, bool)
-	// Validate checks the whole set of values that the resource would have. old is the
-	// set it has now. Its error is sent to the client: a *protocol.Error, or a plain
-	// error that becomes INVALID_CONFIG with its text.
+	// Validate checks the complete set of values that the resource would have after a change. The argument old holds its
+	// current values. Its error is sent to the client: a *protocol.Error, or a plain error that becomes INVALID_CONFIG
+	// with its text.
 	Validate(r ConfigResource, values, old map[string]string) error
 }

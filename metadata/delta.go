@@ -45,7 +45,7 @@ func (d PartitionDelta) TopicPartition() protocol.TopicPartition {
 	return protocol.TopicPartition{Topic: d.Topic.Name, Partition: d.Partition}
 }
 
-// LeaderChanged reports whether the partition has another leader or another leader epoch than before.
+// LeaderChanged reports whether the partition is new, or its leader or leader epoch has changed.
 func (d PartitionDelta) LeaderChanged() bool {
 	return d.Before == nil || d.Before.Leader != d.After.Leader || d.Before.LeaderEpoch != d.After.LeaderEpoch
 }

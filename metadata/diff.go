@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// delta compares the base with the finished image. It looks only at what the draft has touched.
+// delta compares the draft's base image with the finished image. It examines only the parts that the draft has modified.
 func (d *Draft) delta(after *Image) *Delta {
 	out := &Delta{Before: d.base, After: after, TopicsDeleted: d.removed}
 	// A topic that came back with the same id was changed, not deleted.
@@ -155,8 +155,8 @@ func (t *DelegationToken) equal(o *DelegationToken) bool {
 		t.IssueTimestampMs == o.IssueTimestampMs && t.ExpiryTimestampMs == o.ExpiryTimestampMs && t.MaxTimestampMs == o.MaxTimestampMs
 }
 
-// compareConfig lists the resource even if its values are the same as before: a broker
-// config that is set again makes brokers load it again (KAFKA-14136).
+// compareConfig adds the resource to the delta if its values have changed. A broker resource is added even if they have
+// not, because setting a broker config again makes brokers reload it (KAFKA-14136).
 func (d *Delta) compareConfig(r ConfigResource) {
 	if r.Type != BrokerResource && maps.Equal(d.Before.Config(r.Type, r.Name), d.After.Config(r.Type, r.Name)) {
 		return
@@ -188,8 +188,8 @@ func (d *Delta) compareACL(old, acl *ACL) {
 	}
 }
 
-// finish compares the small parts of the images as a whole. It sorts the delta, because its items come from Go maps.
-// Topics were compared in the order of their names.
+// finish compares the features and the controller of the two images. It also sorts the delta's lists, which were filled
+// from Go maps. Created topics and partitions need no sorting, because topics were compared in name order.
 func (d *Delta) finish() {
 	d.Features = !maps.Equal(d.Before.features, d.After.features)
 	d.Controller = d.Before.controllerID != d.After.controllerID || d.Before.controllerEpoch != d.After.controllerEpoch

@@ -59,7 +59,7 @@ func (d *Draft) sortedEdits() []topicEdit {
 	return edits
 }
 
-// Apply applies a record. The record stays the caller's and is not kept.
+// Apply applies a record to the draft. It does not retain the record.
 func (d *Draft) Apply(r Record) error {
 	switch r := r.(type) {
 	case *NoOpRecord:
@@ -217,7 +217,8 @@ func (d *Draft) ownTopic(id protocol.UUID) *Topic {
 	return t
 }
 
-// SetTopicID gives a topic the id that the cluster has for it now. It stays the same topic.
+// SetTopicID changes the id of an existing topic to the one that the cluster has assigned. The topic keeps its partitions
+// and configuration.
 func (d *Draft) SetTopicID(name string, id protocol.UUID) error {
 	t := d.next.topicsByName.get(name)
 	if t == nil || t.ID == id {
@@ -304,8 +305,8 @@ func (d *Draft) Topic(id protocol.UUID) *Topic { return d.next.topicsByID.get(id
 // during the iteration.
 func (d *Draft) Topics() iter.Seq[*Topic] { return d.next.topicsByID.all() }
 
-// PutPartition sets the state of a partition to p, whatever state it had. If number is the next free one, it adds the
-// partition. It is for stores that receive whole states and not changes.
+// PutPartition sets the state of a partition to p, whatever state it had. If the partition number equals the topic's
+// partition count, the partition is added. It is for stores that receive complete partition states rather than changes.
 func (d *Draft) PutPartition(topic protocol.UUID, number int32, p *Partition) error {
 	t := d.ownTopic(topic)
 	if t == nil || number < 0 || int(number) > len(t.Partitions) {
@@ -372,7 +373,7 @@ func (p *Partition) check() error {
 	return nil
 }
 
-// partition replaces the lists of p by shared copies. No other goroutine may have p yet.
+// partition replaces the slices in p with shared copies. No other goroutine may have access to p yet.
 func (n *interner) partition(p *Partition) {
 	sameISR := equalIDs(p.ISR, p.Replicas)
 	p.Replicas = n.list(p.Replicas)

@@ -7,8 +7,8 @@ import (
 )
 
 // DrainedBrokersKey is a key in the cluster-wide default broker configuration. It lists the brokers that an operator has
-// drained. The list is kept as a configuration because both stores keep configurations, every client can read them, and an
-// Apache Kafka broker ignores a key that it does not know.
+// drained, that is, excluded from replica placement. The list is kept as a configuration because all stores keep
+// configurations, every client can read them, and an Apache Kafka broker ignores a key that it does not know.
 const DrainedBrokersKey = "barnabas.drained.brokers"
 
 // UndrainCommand is the command that gives all drained brokers replicas again. Errors caused by draining mention it.

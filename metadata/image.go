@@ -36,7 +36,7 @@ type Image struct {
 	intern *interner
 }
 
-// configSet is the keys of one resource; it is never empty.
+// configSet holds the configuration of one resource. It is never empty.
 type configSet struct {
 	resource ConfigResource
 	values   map[string]string
@@ -84,15 +84,15 @@ func (m *Image) ControllerEpoch() int32 { return m.controllerEpoch }
 // NextProducerID is the first producer id of the next block.
 func (m *Image) NextProducerID() int64 { return m.nextProducerID }
 
-// Topic returns the topic of a name, or nil.
+// Topic returns the topic with the given name, or nil.
 func (m *Image) Topic(name string) *Topic { return m.topicsByName.get(name) }
 
-// TopicBytes is Topic for a name in a buffer. It does not allocate and does not keep the buffer.
+// TopicBytes is like Topic, but takes the name as bytes. It does not allocate and does not retain the slice.
 func (m *Image) TopicBytes(name []byte) *Topic {
 	return m.topicsByName.get(unsafe.String(unsafe.SliceData(name), len(name)))
 }
 
-// TopicByID returns the topic of an id, or nil.
+// TopicByID returns the topic with the given id, or nil.
 func (m *Image) TopicByID(id protocol.UUID) *Topic { return m.topicsByID.get(id) }
 
 // Partition returns a partition, or nil if topic or partition is unknown.
@@ -188,13 +188,13 @@ func (m *Image) ScramCredential(user string, mechanism ScramMechanism) *ScramCre
 // ScramCredentials yields all credentials in no order.
 func (m *Image) ScramCredentials() iter.Seq[*ScramCredential] { return m.scram.all() }
 
-// ACL returns the ACL of an id, or nil.
+// ACL returns the ACL with the given id, or nil.
 func (m *Image) ACL(id protocol.UUID) *ACL { return m.acls.get(id) }
 
 // ACLs yields all ACLs in no order.
 func (m *Image) ACLs() iter.Seq[*ACL] { return m.acls.all() }
 
-// DelegationToken returns the token of an id, or nil.
+// DelegationToken returns the token with the given id, or nil.
 func (m *Image) DelegationToken(id string) *DelegationToken { return m.tokens.get(id) }
 
 // DelegationTokens yields all tokens in no order.

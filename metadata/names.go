@@ -27,7 +27,7 @@ func InvalidTopicName(name string) string {
 // metric names cannot tell apart.
 func HasCollisionCharacters(name string) bool { return strings.ContainsAny(name, "._") }
 
-// collisionName is the same for all names that collide.
+// collisionName normalizes a topic name, so that names that differ only in dots and underscores become equal.
 func collisionName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
 // Kafka's own topics, in which coordinators keep their state.

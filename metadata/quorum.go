@@ -20,15 +20,15 @@ type QuorumReplica struct {
 	NodeID       int32
 	DirectoryID  protocol.UUID
 	LogEndOffset int64 // -1 for not known
-	// LastFetch is when the leader last heard of the node, and LastCaughtUp when the node last had the
-	// whole log: milliseconds since 1970 by the leader's clock, -1 for not known.
+	// LastFetch is when the leader last heard from the node, and LastCaughtUp when the node last had the whole log:
+	// milliseconds since 1970 by the leader's clock, -1 for not known.
 	LastFetch, LastCaughtUp int64
 }
 
 // QuorumStore is a Store whose nodes form a quorum themselves.
 type QuorumStore interface {
 	Store
-	// Quorum describes the quorum, as the node that leads it knows it.
+	// Quorum describes the quorum as its leader sees it.
 	Quorum() Quorum
 	// LocalQuorum describes the quorum as this node knows it, without asking other nodes.
 	LocalQuorum() Quorum

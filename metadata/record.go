@@ -62,13 +62,13 @@ type BrokerChangeRecord struct {
 	LogDirs              *[]protocol.UUID
 }
 
-// RemoveBrokerRecord forgets a broker.
+// RemoveBrokerRecord removes a broker's registration.
 type RemoveBrokerRecord struct {
 	ID    int32
 	Epoch int64
 }
 
-// TopicRecord makes a topic, still without partitions.
+// TopicRecord creates a topic without partitions.
 type TopicRecord struct {
 	Name string
 	ID   protocol.UUID
@@ -114,19 +114,19 @@ type QuotaRecord struct {
 	Remove bool
 }
 
-// ScramCredentialRecord makes or replaces a credential.
+// ScramCredentialRecord creates or replaces a credential.
 type ScramCredentialRecord struct{ ScramCredential }
 
 // RemoveScramCredentialRecord removes a credential.
 type RemoveScramCredentialRecord struct{ ScramDeletion }
 
-// DelegationTokenRecord makes or replaces a token.
+// DelegationTokenRecord creates or replaces a token.
 type DelegationTokenRecord struct{ DelegationToken }
 
 // RemoveDelegationTokenRecord removes a token.
 type RemoveDelegationTokenRecord struct{ ID string }
 
-// ACLRecord makes an ACL.
+// ACLRecord creates an ACL.
 type ACLRecord struct{ ACL }
 
 // RemoveACLRecord removes an ACL.

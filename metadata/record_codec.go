@@ -141,7 +141,8 @@ func (c *codec) uvarint() uint64 {
 	return v
 }
 
-// count writes n, or reads a number of elements that take at least size bytes each.
+// count encodes or decodes an element count. When encoding, it writes n. When decoding, it fails if the remaining input is
+// too short for that many elements of at least size bytes each.
 func (c *codec) count(n, size int) int {
 	if !c.reads {
 		c.buf = binary.AppendUvarint(c.buf, uint64(n))

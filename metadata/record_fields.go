@@ -99,10 +99,10 @@ func (r *PartitionsRecord) fields(c *codec) {
 
 // Flags of a partition in a PartitionsRecord: which fields follow.
 const (
-	partitionISRIsReplicas  = 1 << 0 // the ISR is the replicas, in their order
+	partitionISRIsReplicas  = 1 << 0 // the ISR equals the replica list, in the same order
 	partitionLeaderIsFirst  = 1 << 1 // the leader is the first replica
 	partitionIsNew          = 1 << 2 // both epochs are 0 and the leader has recovered
-	partitionIsReassigning  = 1 << 3 // adding and removing follow
+	partitionIsReassigning  = 1 << 3 // the Adding and Removing lists follow
 	partitionHasDirectories = 1 << 4
 	partitionSameAsPrevious = 1 << 5 // replicas and directories are those of the partition before
 	partitionFlags          = 1<<6 - 1

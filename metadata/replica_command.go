@@ -9,7 +9,7 @@ type ReplicaCommand struct {
 	TopicID         protocol.UUID // zero if the controller knows none
 	ControllerEpoch int32
 
-	// State is the state of the partition, in which the replica leads or follows; nil stops the replica.
+	// State is the partition state under which the replica leads or follows. If it is nil, the replica is stopped.
 	State *Partition
 	// IsNew is true if the broker did not have the replica before.
 	IsNew bool

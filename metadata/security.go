@@ -41,7 +41,7 @@ type QuotaResult struct {
 	Err    error
 }
 
-// ScramMechanism is Kafka's number of a SCRAM mechanism.
+// ScramMechanism is Kafka's numeric id for a SCRAM mechanism.
 type ScramMechanism int8
 
 // Kafka's SCRAM mechanisms.
@@ -66,7 +66,7 @@ type ScramDeletion struct {
 	Mechanism ScramMechanism
 }
 
-// ScramUpsertion makes or replaces a credential from a salted password.
+// ScramUpsertion creates or replaces a credential from a salted password.
 type ScramUpsertion struct {
 	User           string
 	Mechanism      ScramMechanism

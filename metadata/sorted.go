@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// sortedTopics is the list of all topics in the order of their names. It is cut into leaves: a change copies only the
-// leaves that it touches, and successive images share the others.
+// sortedTopics is the list of all topics in the order of their names. It is split into chunks called leaves: a change
+// copies only the leaves that it touches, and successive images share the others.
 type sortedTopics struct {
 	leaves [][]*Topic // Invariant: none is empty, none has more than sortedLeafSize topics
 }
 
 const sortedLeafSize = 128
 
-// topicEdit sets the topic of a name, or removes it if topic is nil.
+// topicEdit sets the topic with the given name, or removes it if the topic field is nil.
 type topicEdit struct {
 	name  string
 	topic *Topic

@@ -7,29 +7,31 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Store keeps the cluster's metadata and carries out changes to it. tests/metadatatest is
-// the executable form of what is written here.
+// Store keeps the cluster's metadata and carries out changes to it. The suite in tests/metadatatest checks the contract
+// described here.
 //
-// Images. Image never returns nil once the store is open, and never goes back: the
-// Version of what it returns only grows.
+// Images. Image never returns nil once the store is open, and never returns an older image: the Version of what it returns
+// only grows.
 //
-// Subscribers. Before Subscribe returns, it calls fn once with a delta that holds the whole current image. After that, fn is
-// called for every change. Calls are made in order and never overlap, not even for different subscribers. Each call gets the
-// new image and the delta from the image of the previous call. Subscribers are called before Image starts to return the new
-// image, so clients see only state that every subscriber has already acted on. A subscriber must therefore use the image it
-// is given, not Image(). It must not wait for a command of the same store, because the command waits for the subscriber, and
-// it must not call Subscribe or cancel. A subscriber that blocks holds up all metadata updates on this broker.
+// Subscribers. Before Subscribe returns, it calls fn once with a delta that holds the whole current image. After that, fn
+// is called for every change. Calls are made in order and never overlap, not even for different subscribers. Each call
+// gets the new image and the delta from the image of the previous call. Subscribers are called before Image starts to
+// return the new image, so clients see only state that every subscriber has already acted on. A subscriber must therefore
+// use the image it is given, not Image(). It must not wait for a command of the same store, because the command waits for
+// the subscriber, and it must not call Subscribe or cancel. A subscriber that blocks holds up all metadata updates on this
+// broker.
 //
-// Commands. The controller decides a command on the newest state. When the command returns, its effects are durable and can
-// be read at once: whether it succeeded or was refused, Image() of the same store contains all the effects and all the state
-// that the decision was based on, and all subscribers have been called with them. Every item has its own result, whose error
-// is nil, a protocol.ErrorCode, or a *protocol.Error with the message that Kafka's controller would send. Results are in
-// request order unless a method says otherwise. The items of one command succeed or fail independently; the effects of all
-// successful items become visible together.
+// Commands. The controller decides a command on the newest state. When the command returns, its effects are durable and
+// can be read at once: whether it succeeded or was refused, Image() of the same store contains all the effects and all the
+// state that the decision was based on, and all subscribers have been called with them. Every item has its own result,
+// whose error is nil, a protocol.ErrorCode, or a *protocol.Error with the message that Kafka's controller would send.
+// Results are in request order unless a method says otherwise. The items of one command succeed or fail independently; the
+// effects of all successful items become visible together.
 //
-// The error that is returned next to the results means that the outcome of all items is unknown, or that none was attempted.
-// It is ErrRequestTimedOut if ctx ended before the answer arrived (the change may still happen, unless ctx had already ended
-// at the time of the call), ErrNotController if the command must go to another broker, and ErrClosed after Close.
+// The error that is returned alongside the results means that the outcome of all items is unknown, or that none was
+// attempted. It is ErrRequestTimedOut if ctx ended before the answer arrived (the change may still happen, unless ctx had
+// already ended at the time of the call), ErrNotController if the command must go to another broker, and ErrClosed after
+// Close.
 //
 // The store takes ownership of the slices, maps and pointers in a command, because it may still read a command after the
 // call has timed out.
@@ -52,7 +54,7 @@ type Store interface {
 	SecurityCommands
 }
 
-// TopicCommands make, grow and remove topics.
+// TopicCommands create topics, add partitions to them, and delete them.
 type TopicCommands interface {
 	// CreateTopics creates topics. A name that appears more than once is not created. It gets a single result,
 	// INVALID_REQUEST, placed after all other results.
@@ -65,7 +67,7 @@ type TopicCommands interface {
 	CreatePartitions(ctx context.Context, c CreatePartitions) ([]TopicResult, error)
 }
 
-// PartitionCommands change where partitions live and who leads them.
+// PartitionCommands change the replicas, ISRs and leaders of partitions.
 type PartitionCommands interface {
 	// AlterPartition changes ISRs, at the request of their leader (KIP-497).
 	AlterPartition(ctx context.Context, c AlterPartition) ([]AlterPartitionResult, error)
@@ -91,15 +93,15 @@ type ConfigCommands interface {
 
 // BrokerCommands are the commands that brokers send on their own behalf.
 type BrokerCommands interface {
-	// RegisterBroker makes the broker known and returns its new epoch.
+	// RegisterBroker registers the broker and returns its new broker epoch.
 	RegisterBroker(ctx context.Context, r BrokerRegistration) (epoch int64, err error)
 	// Heartbeat keeps the broker alive.
 	Heartbeat(ctx context.Context, h BrokerHeartbeat) (BrokerHeartbeatResult, error)
-	// UnregisterBroker forgets a broker. Its replicas stay assigned to it.
+	// UnregisterBroker removes a broker's registration. Its replicas stay assigned to it.
 	UnregisterBroker(ctx context.Context, id int32) error
 	// AllocateProducerIDs reserves a block of producer ids for the broker.
 	AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (ProducerIDBlock, error)
-	// UpdateFeatures moves finalized feature levels.
+	// UpdateFeatures changes finalized feature levels.
 	UpdateFeatures(ctx context.Context, updates []FeatureUpdate, validateOnly bool) ([]FeatureResult, error)
 }
 
@@ -134,7 +136,7 @@ type NewTopic struct {
 	Configs           []ConfigEntry
 }
 
-// ReplicaAssignment places one partition by hand.
+// ReplicaAssignment is a manual assignment of one partition to brokers.
 type ReplicaAssignment struct {
 	Partition int32
 	Brokers   []int32
@@ -173,15 +175,15 @@ type DeleteTopicResult struct {
 	Err  error
 }
 
-// NewPartitions asks for Count partitions in all. Assignments, if not nil, has one list
-// of brokers for each partition that is new.
+// NewPartitions requests that a topic have Count partitions in total. Assignments, if not nil, has one list of brokers for
+// each partition that is new.
 type NewPartitions struct {
 	Topic       string
 	Count       int32
 	Assignments [][]int32
 }
 
-// CreatePartitions grows topics, or with ValidateOnly only checks whether it could.
+// CreatePartitions adds partitions to topics. With ValidateOnly, it only checks whether that would succeed.
 type CreatePartitions struct {
 	Topics       []NewPartitions
 	ValidateOnly bool
@@ -199,7 +201,7 @@ type PartitionResult struct {
 	Err error
 }
 
-// AlterPartition is the ISR changes that the leader Broker asks for.
+// AlterPartition holds the ISR changes that one broker requests for partitions that it leads.
 type AlterPartition struct {
 	Broker     int32
 	Epoch      int64 // broker epoch
@@ -230,7 +232,7 @@ type AlterPartitionResult struct {
 	Err       error
 }
 
-// ElectionType is Kafka's number of a kind of election.
+// ElectionType is Kafka's numeric id for a kind of election.
 type ElectionType int8
 
 // Kafka's elections.
@@ -239,14 +241,14 @@ const (
 	ElectUnclean   ElectionType = 1
 )
 
-// ElectLeaders asks for elections of Partitions, or of all with All.
+// ElectLeaders requests leader elections for Partitions or, if All is set, for all partitions.
 type ElectLeaders struct {
 	Type       ElectionType
 	Partitions []protocol.TopicPartition
 	All        bool
 }
 
-// Reassignment is the target of one partition; nil Replicas cancels what is in progress.
+// Reassignment sets the target replicas of one partition. If Replicas is nil, it cancels the reassignment in progress.
 type Reassignment struct {
 	protocol.TopicPartition
 	Replicas []int32

@@ -42,7 +42,7 @@ const (
 	tableShardMinimum = 4  // slots of the smallest shard
 )
 
-// tableSeed is the same for all tables of the process. It is not state: no result depends on it.
+// tableSeed is the same for all tables of the process. No result depends on its value.
 var tableSeed = maphash.MakeSeed()
 
 func hashString(s string) uint64 { return maphash.String(tableSeed, s) }
@@ -95,7 +95,7 @@ func (t *table[K, T]) all() iter.Seq[*T] {
 	}
 }
 
-// put sets the entry of its key, on behalf of the draft.
+// put adds the entry, or replaces the entry with the same key. It modifies only memory that the draft owns, see table.own.
 func (t *table[K, T]) put(entry *T, draft *draftToken) {
 	k := t.kind.key(entry)
 	h := t.kind.hash(k)
@@ -121,7 +121,7 @@ func (t *table[K, T]) put(entry *T, draft *draftToken) {
 	}
 }
 
-// remove takes the entry of key k out, on behalf of the draft.
+// remove removes the entry with key k. It modifies only memory that the draft owns, see table.own.
 func (t *table[K, T]) remove(k K, draft *draftToken) {
 	if t.get(k) == nil {
 		return

@@ -6,11 +6,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Limits of Kafka on topic names and on what one command may ask for.
+// Constants for topics and partitions.
 const (
 	// MaxTopicNameLength is the longest legal topic name, in bytes.
 	MaxTopicNameLength = 249
-	// NoLeader stands for the leader of a partition that has none.
+	// NoLeader is the leader id of a partition without a leader.
 	NoLeader int32 = -1
 )
 
@@ -51,8 +51,8 @@ func (t *Topic) Partition(n int32) *Partition {
 	return t.Partitions[n]
 }
 
-// LeaderRecoveryState is LeaderRecovering from an unclean election until the new leader has reported that it has
-// recovered (KIP-704).
+// LeaderRecoveryState says whether a partition's leader is recovering from an unclean election (KIP-704). It stays
+// LeaderRecovering until the new leader reports that it has recovered.
 type LeaderRecoveryState int8
 
 // The two states of Kafka.
@@ -73,7 +73,7 @@ type Partition struct {
 	// Replicas are the assigned brokers in order of preference; Replicas[0] is the preferred leader. During a reassignment
 	// the list contains both the target replicas and the original ones.
 	Replicas []int32
-	// ISR are the in-sync replicas. Under our own controller at least one replica stays in sync, also while it is offline.
+	// ISR are the in-sync replicas. Under our own controller at least one replica stays in sync, even while it is offline.
 	// Controllers of Apache Kafka may empty the list, see EligibleReplicas.
 	ISR []int32
 	// Adding and Removing are the replicas that a reassignment in progress adds and removes. Otherwise they are nil.
@@ -85,7 +85,7 @@ type Partition struct {
 	Leader int32
 	// LeaderEpoch increases by one with each election.
 	LeaderEpoch int32
-	// PartitionEpoch is one higher with each change of the partition's state.
+	// PartitionEpoch increases by one with each change of the partition's state.
 	PartitionEpoch int32
 	Recovery       LeaderRecoveryState
 	// Eligible is nil if there are no eligible leader replicas. Only Apache Kafka's controllers set it, so our own records
@@ -95,7 +95,7 @@ type Partition struct {
 
 // EligibleReplicas are the replicas that may lead a partition when no replica is in sync (KIP-966).
 type EligibleReplicas struct {
-	// Leaders have all committed records, although they are not in sync.
+	// Leaders are the replicas that have all committed records although they are not in the ISR.
 	Leaders []int32
 	// LastKnown are the last replicas that were in sync. They are used when Leaders is empty too.
 	LastKnown []int32

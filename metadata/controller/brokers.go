@@ -8,7 +8,8 @@ import (
 )
 
 // RegisterBroker registers a broker. version is the version that the image will have once the record is applied. A new
-// incarnation of the broker gets it as its epoch, or the previous epoch plus one if that is higher.
+// incarnation (a restarted process) of the broker gets that version as its broker epoch, or its previous epoch plus one if
+// that is higher.
 //
 // An earlier incarnation that is still in ISRs is first removed from them, as if it had been fenced, because the new one
 // may have lost records. If it is the only in-sync replica, it stays and keeps the leadership, in a new leader epoch
@@ -51,8 +52,9 @@ func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistra
 	return records, broker.Epoch, nil
 }
 
-// sharesDirectory reports whether a registration names a data directory of the earlier one. A running broker holds a lock
-// on its directories, so the earlier process has ended, and the new one need not wait for its session to expire.
+// sharesDirectory reports whether a registration lists a data directory that the broker's earlier registration also lists.
+// A running broker holds a lock on its directories, so the earlier process has ended, and the new one need not wait for
+// its session to expire.
 func sharesDirectory(old *metadata.Broker, r *metadata.BrokerRegistration) bool {
 	return slices.ContainsFunc(r.LogDirs, func(dir protocol.UUID) bool { return slices.Contains(old.LogDirs, dir) })
 }
@@ -167,8 +169,9 @@ func (c *Controller) LeaveISRs(m *metadata.Image, broker int32, partitions []pro
 	return records
 }
 
-// TakeOver is for a new controller. It removes brokers that are not active from ISRs and leaderships, because they may
-// have gone while there was no controller. The local broker counts as active: it is about to register.
+// TakeOver is called when this controller has just become active. It removes brokers that are not active from ISRs and
+// leaderships, because they may have gone while there was no controller. The local broker counts as active: it is about to
+// register.
 func (c *Controller) TakeOver(m *metadata.Image) []metadata.Record {
 	local := m.Broker(c.opts.LocalBroker)
 	if local == nil {
@@ -246,7 +249,8 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	s.leaving = h.Leaving
 	result.OthersLeave = h.Leaving && c.othersLeave(m, b.ID)
 	recovered := s.noteFailed(h.FailedReplicas)
-	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version()) // epochs taken over from Apache Kafka can be higher
+	// epochs imported from Apache Kafka can exceed the image version
+	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version())
 	var records []metadata.Record
 	switch {
 	case b.Fenced && h.WantShutDown:
@@ -345,7 +349,7 @@ func (c *Controller) offlineDirectories(m *metadata.Image, b *metadata.Broker, o
 	return append(records, &metadata.BrokerChangeRecord{ID: b.ID, Epoch: b.Epoch, LogDirs: &online})
 }
 
-// UnregisterBroker forgets a broker.
+// UnregisterBroker removes a broker's registration, and takes the broker out of all ISRs and leaderships.
 func (c *Controller) UnregisterBroker(m *metadata.Image, id int32) ([]metadata.Record, error) {
 	b := m.Broker(id)
 	if b == nil {

@@ -12,7 +12,7 @@ import (
 
 var errDuplicateResource = &protocol.Error{Code: protocol.ErrInvalidRequest, Message: "Each resource must appear at most once."}
 
-// IncrementalAlterConfigs changes single keys; see metadata.Store.
+// IncrementalAlterConfigs changes individual keys; see metadata.Store.
 func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.IncrementalAlterConfigs) ([]metadata.Record, []metadata.ConfigResult) {
 	return alterEach(cmd.Alterations, cmd.ValidateOnly, func(a metadata.ConfigAlteration) metadata.ConfigResource { return a.Resource },
 		func(a metadata.ConfigAlteration) ([]metadata.Record, error) {
@@ -101,9 +101,9 @@ func CheckEntries(entries []metadata.ConfigEntry) error {
 	return CheckChanges(changes)
 }
 
-// appendConfigRecord appends the record that sets a key to next, or removes the key if next is nil. It appends none if
-// nothing changes, except for brokers: a broker's keys are written again, which makes brokers load them again
-// (KAFKA-14136).
+// appendConfigRecord appends the record that sets a key to the value *next, or removes the key if that pointer is nil. It
+// appends none if nothing changes, except for brokers: a broker's keys are written again, which makes brokers load them
+// again (KAFKA-14136).
 func appendConfigRecord(records []metadata.Record, resource metadata.ConfigResource, name string, old map[string]string, next *string) []metadata.Record {
 	current, set := old[name]
 	if set == (next != nil) && (next == nil || current == *next) && resource.Type != metadata.BrokerResource {
@@ -145,7 +145,7 @@ func (c *Controller) changeValue(t metadata.ResourceType, old map[string]string,
 	return &next, nil
 }
 
-// appendMissing appends each element of more that is not yet in list.
+// appendMissing appends to the first slice each element of the second that it does not contain yet.
 func appendMissing(list, more []string) []string {
 	have := make(map[string]bool, len(list)+len(more))
 	for _, part := range list {
@@ -160,7 +160,7 @@ func appendMissing(list, more []string) []string {
 	return list
 }
 
-// subtractEach removes the first matching part from list for each part of less.
+// subtractEach removes from the first slice one occurrence of each element of the second.
 func subtractEach(list, less []string) []string {
 	removals := make(map[string]int, len(less))
 	for _, part := range less {

@@ -14,8 +14,8 @@ import (
 type Options struct {
 	DefaultPartitions        int32 // num.partitions; 1
 	DefaultReplicationFactor int16 // default.replication.factor; 1
-	// MaxPartitionsPerCommand bounds the partitions one command may make; 200,000. (Apache
-	// stops at 10,000 records.)
+	// MaxPartitionsPerCommand limits the number of partitions that one command may create; 200,000. (Apache Kafka's limit
+	// is 10,000 records.)
 	MaxPartitionsPerCommand int
 	// Schema validates configurations. Without it every value is valid and no key is a list.
 	Schema metadata.ConfigSchema
@@ -26,7 +26,7 @@ type Options struct {
 	// LocalBroker is the broker in the same process as the controller, or -1 if there is none. It is alive as long as the
 	// controller is, and is never fenced for missing heartbeats.
 	LocalBroker int32
-	// MaxElectionsPerTick bounds the elections of one Tick; 1000.
+	// MaxElectionsPerTick limits the elections in one call of BalanceLeaders or ElectUnclean; 1000.
 	MaxElectionsPerTick int
 
 	Now     func() time.Time
@@ -77,7 +77,7 @@ func (s *session) noteFailed(replicas []protocol.TopicPartition) (recovered bool
 	return recovered
 }
 
-// New returns a Controller that has heard of no broker yet.
+// New returns a Controller without any broker sessions.
 func New(opts Options) *Controller {
 	if opts.DefaultPartitions == 0 {
 		opts.DefaultPartitions = 1
@@ -138,7 +138,8 @@ func (c *Controller) Serves(broker int32, version int64) {
 	}
 }
 
-// errorOf returns the error of a validator as a protocol error: a plain error gets code, with its text as the message.
+// errorOf converts a validation error to a protocol error. An error that has no Kafka error code gets the given code, and
+// its text becomes the message.
 func errorOf(err error, code protocol.ErrorCode) error {
 	if err == nil {
 		return nil

@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// UpdateFeatures moves finalized levels; see metadata.Store. If one update is refused, all are.
+// UpdateFeatures changes finalized feature levels; see metadata.Store. If one update is refused, all are.
 func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.Record, []metadata.FeatureResult) {
 	var records []metadata.Record
 	results := make([]metadata.FeatureResult, len(updates))
-	var refused error // the first refusal, which answers all updates: its message names the feature
+	var refused error // the first refusal; it is returned for the valid updates too, and its message names the feature
 	for i, u := range updates {
 		results[i].Name = u.Name
 		if reason := c.refuseFeature(m, u); reason != "" {

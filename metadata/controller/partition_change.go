@@ -16,13 +16,13 @@ const (
 	_ electionRule = iota
 	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
-	// electUnclean is the zero rule, but takes the first replica that is alive if no in-sync replica can lead.
+	// electUnclean is like the zero rule, but elects the first live replica if no in-sync replica can lead.
 	electUnclean
 )
 
-// partitionChange builds the record that brings a partition to a wanted state. Set the fields before build. build
-// completes a reassignment whose target is in sync, and elects another leader if the present one can no longer lead. The
-// record has only the fields that change.
+// partitionChange builds the record that brings a partition to a wanted state. Set the fields, then call the build method.
+// That method also completes a reassignment whose target replicas are all in sync, and elects a new leader if the current
+// one can no longer lead. The record contains only the fields that change.
 type partitionChange struct {
 	controller *Controller
 	image      *metadata.Image
@@ -38,7 +38,7 @@ type partitionChange struct {
 	// when the change that activates the broker is not in the image yet.
 	active *metadata.Broker
 
-	// The wanted state. newPartitionChange sets it to the present one.
+	// The desired state. newPartitionChange initializes it to the current state.
 	isr, replicas, adding, removing []int32
 	recovery                        metadata.LeaderRecoveryState
 	directories                     map[int32]protocol.UUID // by broker; only those that change
@@ -56,14 +56,14 @@ func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	r := &metadata.PartitionChangeRecord{TopicID: b.topicID, Partition: b.number}
 	b.elect(r)
 	if r.ISR != nil {
-		// An unclean election may have put the whole target in sync. Apache completes the
-		// reassignment with the next change, which may never come.
+		// An unclean election may have put all target replicas in sync, so check again. Apache Kafka completes the
+		// reassignment only with the partition's next change, which may never happen.
 		b.isr = r.ISR
 		b.completeReassignment()
 	}
 	if r.Leader == nil && !containsAll(b.replicas, b.partition.Replicas) {
-		// A replica that is no longer assigned must not go on fetching as if nothing had
-		// happened: a new leader epoch fences it.
+		// A replica that is no longer assigned must stop fetching. Setting Leader starts a new leader epoch, which fences
+		// it.
 		leader := b.partition.Leader
 		r.Leader = &leader
 	}
@@ -193,7 +193,7 @@ func allUnassigned(dirs []protocol.UUID) bool {
 	return !slices.ContainsFunc(dirs, metadata.IsDirectoryKnown)
 }
 
-// without returns the members of ids that are not in out, in order.
+// without returns the members of the first list that are not in the second, in order.
 func without(ids, out []int32) []int32 {
 	var left []int32
 	for _, id := range ids {

@@ -73,8 +73,8 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 	}
 	next := partition.Merge(record)
 	if next.Leader != leader {
-		// The change completed a reassignment that removes the leader. It is made, and the error tells the old leader
-		// that there is a new one.
+		// The change completed a reassignment that removes the leader. The change is applied, and the error informs the
+		// old leader that it has been replaced.
 		return record, nil, protocol.ErrNewLeaderElected
 	}
 	return record, next, nil
@@ -126,7 +126,7 @@ func isValidISR(isr, replicas []int32) bool {
 	return true
 }
 
-// ElectLeaders elects; see metadata.Store.
+// ElectLeaders runs preferred or unclean leader elections; see metadata.Store.
 func (c *Controller) ElectLeaders(m *metadata.Image, cmd metadata.ElectLeaders) ([]metadata.Record, []metadata.PartitionResult, error) {
 	if cmd.Type != metadata.ElectPreferred && cmd.Type != metadata.ElectUnclean {
 		return nil, nil, protocol.Errorf(protocol.ErrInvalidRequest, "Unknown election type %d", cmd.Type)
@@ -200,7 +200,7 @@ func (c *Controller) AlterPartitionReassignments(m *metadata.Image, cmd metadata
 		if record == nil {
 			continue
 		}
-		// If a partition is named more than once, the last target counts, as in Apache Kafka.
+		// If a partition is named more than once, the last target takes effect, as in Apache Kafka.
 		if at, again := made[r.TopicPartition]; again {
 			records[at] = record
 			continue

@@ -11,9 +11,9 @@ import (
 )
 
 // placer places replicas like KRaft's striped placer: round-robin over racks, and round-robin over the brokers within a
-// rack. Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced broker.
-// Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. A broker that an
-// operator has drained gets no replicas.
+// rack. Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced
+// broker. Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. A
+// broker that an operator has drained (see [metadata.DrainedBrokersKey]) gets no replicas.
 type placer struct {
 	rng      *rand.Rand
 	racks    []*placerRack
@@ -29,7 +29,8 @@ type placerRack struct {
 	fenced, unfenced placerList
 }
 
-// placerList returns each of its brokers at most once per placer epoch. Each epoch starts one broker later in the list.
+// placerList returns each of its brokers at most once per partition placed (one value of placer.epoch). For each partition
+// it starts one broker later in the list.
 type placerList struct {
 	brokers              []int32
 	index, offset, epoch int
@@ -122,7 +123,8 @@ func (p *placer) drainedHint() string {
 	return fmt.Sprintf(" (drained: %s). \"%s\" gives drained brokers replicas again.", strings.Join(ids, ","), metadata.UndrainCommand)
 }
 
-// place returns the replicas of one partition. check must have passed.
+// place returns the replicas for one new partition. The caller must have validated replicationFactor with the check
+// method.
 func (p *placer) place(replicationFactor int) []int32 {
 	// After as many partitions as there are unfenced brokers, shuffle, so that the same replica sets do not repeat. With
 	// one broker there is nothing to shuffle.

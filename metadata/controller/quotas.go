@@ -70,7 +70,8 @@ func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata
 	return records, results
 }
 
-// quotaEntity checks an entity from a client. If a part comes twice, the last one counts.
+// quotaEntity validates and converts an entity that a client sent. If a component type appears twice, the last one is
+// used.
 func quotaEntity(components []metadata.QuotaComponent) (metadata.QuotaEntity, error) {
 	var e metadata.QuotaEntity
 	for _, part := range components {
@@ -157,7 +158,7 @@ func checkQuota(kind quotaKind, key string, value float64) error {
 	return nil
 }
 
-// entityText shows an entity as Apache's messages do.
+// entityText formats an entity as Apache Kafka's error messages do.
 func entityText(components []metadata.QuotaComponent) string {
 	var parts []string
 	for _, part := range components {

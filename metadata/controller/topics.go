@@ -48,12 +48,12 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 	return records, results
 }
 
-// topicMaker makes the records of the new topics and partitions of one command.
+// topicMaker builds the records for the topics and partitions that one command creates.
 type topicMaker struct {
 	c      *Controller
 	m      *metadata.Image
 	placer *placer
-	room   int // partitions that the command may still make
+	room   int // number of partitions that the command may still create
 	dirs   map[int32]protocol.UUID
 }
 
@@ -111,7 +111,7 @@ func (k *topicMaker) checkName(name string) error {
 	return nil
 }
 
-// checkConfigs returns the topic's configuration; a key that comes twice has its last value.
+// checkConfigs validates and returns the topic's configuration. If a key appears twice, its last value is used.
 func (k *topicMaker) checkConfigs(t *metadata.NewTopic) (map[string]string, error) {
 	if len(t.Configs) == 0 {
 		return nil, nil
@@ -253,8 +253,8 @@ func defaultDirectory(b *metadata.Broker) protocol.UUID {
 	return protocol.UUID{}
 }
 
-// checkAssignment checks one list of replicas that a client wrote. A replicationFactor of
-// -1 allows any.
+// checkAssignment validates a list of replicas that a client supplied. A replicationFactor of -1 allows a list of any
+// length.
 func checkAssignment(m *metadata.Image, brokers []int32, replicationFactor int) error {
 	if len(brokers) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
@@ -285,7 +285,8 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 		refused = append(refused, metadata.DeleteTopicResult{Name: ref.Name, ID: ref.ID,
 			Err: &protocol.Error{Code: protocol.ErrInvalidRequest, Message: message}})
 	}
-	// asked counts how often each exact reference occurs. meant counts the references to each topic, by name or by id.
+	// The map "asked" counts how often each exact reference occurs. The map "meant" counts the references to each topic,
+	// whether by name or by id.
 	asked := map[metadata.TopicRef]int{}
 	for _, ref := range refs {
 		asked[ref]++
@@ -341,8 +342,8 @@ const maxAdditionalPartitions = 10_000
 
 var errTooManyPartitions = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "Excessively large number of additional partitions per request."}
 
-// CreatePartitions grows topics; see metadata.Store. A command that would add too many partitions
-// grows none.
+// CreatePartitions adds partitions to topics; see metadata.Store. If the command would add too many in total, no topic is
+// changed.
 func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePartitions) ([]metadata.Record, []metadata.TopicResult) {
 	names := map[string]int{}
 	for _, t := range cmd.Topics {

@@ -165,7 +165,8 @@ func (m *model) records() []metadata.Record {
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.brokers)) {
 		b := *m.brokers[id]
-		// Apache's epoch is an offset in the old log, and the versions of the new image would first have to exceed it.
+		// Apache Kafka's broker epoch is an offset in the old metadata log. Reset it, because it is not comparable with
+		// the versions of the new image, which start again from the beginning.
 		b.Epoch = 0
 		out = append(out, &metadata.BrokerRecord{Broker: b})
 	}
@@ -206,10 +207,11 @@ func (m *model) topicRecords() []metadata.Record {
 		for n := range int32(len(t.partitions)) {
 			p := t.partitions[n]
 			if p == nil {
-				break // Kafka leaves no gaps, and the partitions after one would be unreachable
+				break // Kafka leaves no gaps, and partitions after a gap would be unreachable
 			}
 			if len(p.ISR) == 0 {
-				// With eligible leader replicas the ISR may be empty; ours never is.
+				// With eligible leader replicas (KIP-966), Apache Kafka's ISR may be empty. Ours must not be, so use the
+				// best candidates instead.
 				eligible := cmp.Or(p.Eligible, &metadata.EligibleReplicas{})
 				for _, isr := range [][]int32{eligible.Leaders, eligible.LastKnown, p.Replicas[:min(1, len(p.Replicas))]} {
 					if len(p.ISR) == 0 {

@@ -22,7 +22,7 @@ const DirName = "__cluster_metadata-0"
 // ErrCorrupt says that the directory does not hold what Apache Kafka writes.
 var ErrCorrupt = kraftlog.ErrCorrupt
 
-// ErrNewer says that the directory was written by an Apache Kafka that knows more than this program.
+// ErrNewer reports that the directory was written by a newer Apache Kafka, in a format that this program does not support.
 var ErrNewer = kraftlog.ErrNewer
 
 // Metadata is the content of a metadata log.
@@ -37,8 +37,8 @@ type Metadata struct {
 	Voters []int32
 }
 
-// Read reads the metadata log in dir: the newest checkpoint, then the log from there on. If the last batch of the log is
-// torn, Read ends before it.
+// Read reads the metadata log in dir: the newest checkpoint, then the records after it. If the last batch is torn
+// (incompletely written), Read stops before it.
 func Read(dir fs.FS) (*Metadata, error) {
 	entries, err := fs.ReadDir(dir, ".")
 	if err != nil {

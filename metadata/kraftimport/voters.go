@@ -37,7 +37,7 @@ func readStaticVoters(dir fs.FS) ([]int32, error) {
 	return voters, nil
 }
 
-// applyControl takes the voters out of a control record that names them.
+// applyControl extracts the voters from a voters control record. Other control records are ignored.
 func (r *reader) applyControl(record *protocol.Record) error {
 	kind, err := protocol.ParseControlType(record.Key)
 	if err != nil || kind != protocol.ControlKRaftVoters {

@@ -13,7 +13,7 @@ import (
 // ErrCorrupt says that bytes are not what Apache Kafka writes.
 var ErrCorrupt = errors.New("corrupt KRaft metadata log")
 
-// ErrNewer says that metadata was written by an Apache Kafka that knows more than this program.
+// ErrNewer reports that the metadata was written by a newer Apache Kafka, in a format that this program does not support.
 var ErrNewer = errors.New("KRaft metadata of a newer Apache Kafka")
 
 // Record is a decoded record: one of the records of package metadata, or *Partition, *PartitionChange or *ClearEligible.

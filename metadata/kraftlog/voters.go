@@ -7,14 +7,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Voter is one of the nodes that keep the log together.
+// Voter is a controller that votes in the quorum that replicates the metadata log.
 type Voter struct {
 	ID        int32
 	Directory protocol.UUID
 	Endpoints []metadata.Endpoint // of its controller listeners; their security protocols are not known
 }
 
-// DecodeVoters decodes the value of a control record of type [protocol.ControlKRaftVoters], which has all voters.
+// DecodeVoters decodes the value of a control record of type [protocol.ControlKRaftVoters], which lists all voters.
 func DecodeVoters(value []byte) ([]Voter, error) {
 	in := newDecoder(value)
 	in.Int16() // version

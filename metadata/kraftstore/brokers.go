@@ -106,7 +106,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	return metadata.BrokerHeartbeatResult{IsCaughtUp: beat.IsCaughtUp, IsFenced: beat.IsFenced, ShouldShutDown: beat.ShouldShutdown}, err
 }
 
-// heartbeatWarnings is how long heartbeats must have been free of errors before another error is logged.
+// heartbeatWarnings is how long reportFailures must have been free of errors before its next error is logged.
 const heartbeatWarnings = 10 * time.Second
 
 // reportFailures tells the controllers about replicas that have failed individually. Their protocol can only express the
@@ -173,7 +173,7 @@ const refusedFeature = "The update failed for all features since the following f
 // UpdateFeatures implements metadata.Store.
 func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.FeatureResult, error) {
 	r := kmsg.NewPtrUpdateFeaturesRequest()
-	r.Version, r.TimeoutMillis, r.ValidateOnly = 1, timeoutOf(ctx), validateOnly // version 2 has no results of single features
+	r.Version, r.TimeoutMillis, r.ValidateOnly = 1, timeoutOf(ctx), validateOnly // version 2 has no per-feature results
 	for _, u := range updates {
 		update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 		update.Feature, update.MaxVersionLevel, update.UpgradeType = u.Name, u.Level, int8(u.Upgrade)

@@ -12,7 +12,7 @@ import (
 // builder applies records of the log to a draft of the next image.
 type builder struct {
 	draft    *metadata.Draft
-	features []metadata.FeatureRange // supported
+	features []metadata.FeatureRange // the feature levels that this program supports
 	changed  bool                    // the image differs from the one before
 	// early buffers partitions that arrived before a lower-numbered one, by topic and number. A snapshot lists the
 	// partitions of a topic in any order, but an image must not have gaps.

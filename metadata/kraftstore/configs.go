@@ -16,7 +16,7 @@ import (
 // store does the same. It also resolves append and subtract operations on settings that only this program has, because the
 // controllers do not know that these settings are lists.
 
-// ownPrefix begins the names of settings that only this program has.
+// ownPrefix is the prefix of the settings that only this program has.
 const ownPrefix = "barnabas."
 
 // IncrementalAlterConfigs implements metadata.Store.

@@ -36,7 +36,7 @@ type follower struct {
 	ready   chan struct{} // closed when the first image is published; then nil
 }
 
-// fatalError ends the store.
+// fatalError wraps an error after which the store cannot continue.
 type fatalError struct{ error }
 
 func (e fatalError) Unwrap() error { return e.error }
@@ -170,7 +170,7 @@ func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, ep
 			return errAnswer
 		}
 		p := &r.Topics[0].Partitions[0]
-		if p.ErrorCode != 0 { // it may have been replaced by a newer one
+		if p.ErrorCode != 0 { // the snapshot may have been replaced by a newer one
 			return fmt.Errorf("fetch a snapshot of the metadata: %w", protocol.ErrorCode(p.ErrorCode))
 		}
 		if p.Position != at || len(p.Bytes) == 0 && at < p.Size {
@@ -252,7 +252,7 @@ func (f *follower) notePosition() {
 	f.fetchesAt.Store(&at)
 }
 
-// noteVoters notes the addresses of the controllers that the log names.
+// noteVoters records the controller addresses from the newest voters record in the log.
 func (f *follower) noteVoters() {
 	if f.replica.voters == nil {
 		return

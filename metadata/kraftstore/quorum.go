@@ -21,8 +21,8 @@ type Conn interface {
 
 // quorum finds the active controller and keeps the connections for commands to it.
 //
-// Only the goroutine that follows the log searches for it: the controller that serves its Fetch is the active one. Any other
-// controller replies with the last leader it knows, which may have just died.
+// Only the goroutine that fetches the metadata log searches for the active controller: the controller that serves its
+// Fetch is the active one. Any other controller replies with the last leader it knows, which may have just died.
 type quorum struct {
 	dial func(ctx context.Context, address string) (Conn, error)
 
@@ -31,9 +31,9 @@ type quorum struct {
 	addresses []string // controller addresses: first from the configuration, then from the log
 	seeds     int      // how many entries of addresses come from the configuration
 	active    string   // address of the active controller; "" while none is known
-	leaderID  int32    // of the newest epoch, -1 if not known
-	epoch     int32    // of the log, the newest that is known
-	hint      string   // address that another controller has named for the newest epoch
+	leaderID  int32    // leader of the newest known epoch, -1 if unknown
+	epoch     int32    // newest known leader epoch of the metadata log
+	hint      string   // the leader's address in that epoch, as reported by another controller
 	attempt   int      // how many addresses have been tried
 	changed   chan struct{}
 	idle      []Conn
@@ -59,7 +59,8 @@ func (q *quorum) next() string {
 	return q.addresses[(q.attempt-1)%len(q.addresses)]
 }
 
-// setVoters notes the addresses of controllers that the log names. The configuration may name only some of them.
+// setVoters records the controller addresses found in the metadata log. The configuration may list only some of the
+// controllers.
 func (q *quorum) setVoters(addresses []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -73,14 +74,14 @@ func (q *quorum) leader() (id, epoch int32) {
 	return q.leaderID, q.epoch
 }
 
-// isActive reports whether a controller serves this broker.
+// isActive reports whether an active controller is known and is serving this broker's fetches.
 func (q *quorum) isActive() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.active != ""
 }
 
-// learn notes the leader and the epoch that a controller has named.
+// learn records the leader and epoch that a controller has reported.
 func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -262,7 +263,7 @@ func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response,
 }
 
 // isInactive reports whether an answer says that the controller is not the active one. A controller that loses its
-// leadership answers this to all requests that it has not finished.
+// leadership returns this error for all requests that it has not finished.
 func isInactive(answer kmsg.Response) bool {
 	const code = int16(protocol.ErrNotController)
 	switch r := answer.(type) {

@@ -16,7 +16,7 @@ import (
 //
 // After an error the replica must not be used any more.
 type replica struct {
-	features []metadata.FeatureRange // supported
+	features []metadata.FeatureRange // the feature levels that this program supports
 	image    *metadata.Image
 	applied  int64 // offset of the last record that the image contains; -1 for none
 	reader   kraftlog.Reader
@@ -24,13 +24,14 @@ type replica struct {
 	// voters are the controllers according to the newest voters record. The slice is nil if the quorum is static.
 	voters []kraftlog.Voter
 
-	// held contains the batches that are not yet known to be committed, in order. A new controller may replace them.
+	// The slice held contains the batches that are not yet known to be committed, in order. A new controller may replace
+	// them.
 	held []heldBatch
-	// start is the position of the first batch in held.
+	// start is the position of the first of those batches.
 	start position
 }
 
-// position is a place in the log.
+// position identifies a point in the metadata log.
 type position struct {
 	offset int64 // of the next record
 	epoch  int32 // of the leader that wrote the record before it
@@ -55,7 +56,7 @@ func newReplica(clusterID string, features []metadata.FeatureRange) (*replica, e
 	return &replica{features: features, image: image, applied: -1}, nil
 }
 
-// position returns where the next records are to be read.
+// position returns the position at which the next fetch starts.
 func (r *replica) position() position {
 	if n := len(r.held); n > 0 {
 		return r.held[n-1].end()
@@ -79,7 +80,7 @@ func (r *replica) truncate(to position) error {
 
 const batchLengthEnd = 12 // base offset and length field
 
-// nextBatch takes the first batch off b. It returns none if b has only a part of one.
+// nextBatch splits the first batch off b. If b holds only part of a batch, it returns an empty heldBatch.
 func nextBatch(b []byte) (batch heldBatch, rest []byte, err error) {
 	if len(b) < batchLengthEnd {
 		return batch, b, nil
@@ -105,7 +106,7 @@ func nextBatch(b []byte) (batch heldBatch, rest []byte, err error) {
 // maxBatchBytes limits the size of a batch. Controllers write at most 10,000 records at once.
 const maxBatchBytes = 256 << 20
 
-// add appends records that were read at position.
+// add appends records that were fetched at r.position().
 func (r *replica) add(records []byte) error {
 	for {
 		batch, rest, err := nextBatch(records)
@@ -205,7 +206,7 @@ func (r *replica) beginSnapshot(end position) (*snapshot, error) {
 	return &snapshot{replica: next, builder: newBuilder(next.image, r.features)}, nil
 }
 
-// add takes the next part.
+// add processes the next part of the snapshot.
 func (s *snapshot) add(part []byte) error {
 	s.rest = append(s.rest, part...)
 	rest := s.rest

@@ -97,7 +97,7 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 	if len(answered) != len(filters) {
 		return nil, errAnswer
 	}
-	ids := map[metadata.ACL]protocol.UUID{} // answers have no ids
+	ids := map[metadata.ACL]protocol.UUID{} // the response does not include ACL ids
 	for a := range before.ACLs() {
 		withoutID := *a
 		withoutID.ID = protocol.UUID{}

@@ -19,7 +19,7 @@ import (
 type Options struct {
 	// Dial connects to the controller listener at an address.
 	Dial func(ctx context.Context, address string) (Conn, error)
-	// Controllers are the addresses that the configuration names. One that can be reached is enough.
+	// Controllers are the controller addresses from the configuration. It is enough if one of them is reachable.
 	Controllers []string
 	// Listener is the name of the controller listener. It selects the address when the log lists a controller's endpoints.
 	Listener  string
@@ -27,12 +27,12 @@ type Options struct {
 	ClusterID string
 	// DirectoryID is the id of a data directory, by which controllers tell followers of the log apart.
 	DirectoryID protocol.UUID
-	// StoppedEpoch is the epoch of the registration with which this broker last stopped cleanly, -1 if it did not.
+	// StoppedEpoch is the broker epoch at this broker's last shutdown, or -1 if that shutdown was not clean.
 	StoppedEpoch int64
 	// HasDirectory reports whether a data directory is in use. Directories that are not in use are left out of the
 	// registration, or the controllers would elect this broker as leader for replicas in them.
 	HasDirectory func(id protocol.UUID) bool
-	// Features are the levels that this program supports. The cluster must have none outside of them.
+	// Features are the feature levels that this program supports. The store fails if the cluster uses any other level.
 	Features []metadata.FeatureRange
 	// Schema validates settings of brokers: Apache Kafka's controllers store those as they are.
 	Schema metadata.ConfigSchema
@@ -47,7 +47,7 @@ type Store struct {
 	quorum    *quorum
 	decider   *controller.Controller // only used to check broker settings
 	turns     chan struct{}          // semaphore: one element per client command in flight
-	// commandTimeout bounds every command of a client, also if its caller sets no deadline.
+	// commandTimeout limits the duration of every client command, even if the caller sets no deadline.
 	commandTimeout time.Duration
 	failed         chan error
 	cancel         context.CancelFunc
@@ -56,21 +56,21 @@ type Store struct {
 	warned atomic.Int64 // time of the last error from reportFailures, in Unix milliseconds
 
 	// Written by the goroutine that follows the log.
-	fetchesAt  atomic.Pointer[position]         // where it reads
+	fetchesAt  atomic.Pointer[position]         // position of its next fetch
 	voters     atomic.Pointer[map[int32]string] // addresses of the controllers that the log names; nil if it names none
 	registered atomic.Int64                     // epoch of the last registration, -1 for none
 	applied    atomic.Int64                     // offset of the last record in the image
-	progress   atomic.Pointer[chan struct{}]    // closed and replaced when applied grows
+	progress   atomic.Pointer[chan struct{}]    // closed and replaced when the applied offset increases
 }
 
-// maxCommands bounds the commands of clients that are under way at a time. Each needs a connection to the controller.
+// maxCommands limits the number of concurrent client commands. Each needs its own connection to the controller.
 const maxCommands = 32
 
 // oldestMetadataVersion is 3.9-IV0. At older levels, the controllers of Apache Kafka 3.9 write different records.
 const oldestMetadataVersion = 21
 
-// Open follows the metadata log of the cluster, and returns when the image contains all records that were committed when
-// it began.
+// Open starts to fetch the cluster's metadata log. It returns once the image contains all records that were committed at
+// the time of the call.
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -114,7 +114,8 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 	return s.publisher.Subscribe(fn)
 }
 
-// Failed returns a channel that receives a fatal error: the log has something that this program does not know.
+// Failed returns a channel that receives a fatal error, for example when the log contains a record that this program does
+// not know.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 // Close implements metadata.Store.
@@ -207,7 +208,7 @@ func (s *Store) begin(ctx context.Context) (_ context.Context, done func(), err 
 	}
 }
 
-// refresh is catchUp on behalf of a client.
+// refresh is like catchUp, but for a client command: it first waits for one of the maxCommands slots.
 func (s *Store) refresh(ctx context.Context) error {
 	ctx, done, err := s.begin(ctx)
 	if err != nil {
@@ -247,7 +248,7 @@ func errorOf(code int16, message *string) error {
 	return protocol.Errorf(protocol.ErrorCode(code), "%s", *message)
 }
 
-// commandError returns the error of a command that has not got an answer.
+// commandError converts the error of a command that got no response: errClosed becomes metadata.ErrClosed.
 func commandError(err error) error {
 	if errors.Is(err, errClosed) {
 		return metadata.ErrClosed

@@ -333,7 +333,8 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 		case known == nil:
 			out.Err = protocol.ErrUnknownTopicID // the topic has since been deleted
 		default:
-			// The answer has no replicas and directories, and the image may have a newer state by now.
+			// The response contains neither replicas nor directories, so take them from the image. The image may already
+			// have a newer state than the response.
 			next := *known
 			if known.PartitionEpoch < state.PartitionEpoch {
 				next.Leader, next.LeaderEpoch, next.PartitionEpoch = state.LeaderID, state.LeaderEpoch, state.PartitionEpoch

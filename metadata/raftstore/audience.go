@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// audiencePatience is the longest time that an answer waits for all live brokers to serve a change. If a broker takes
-	// longer, later answers do not wait for it until it has caught up.
+	// audiencePatience is the longest time that the response to a command waits until all live brokers have applied the
+	// change. If a broker takes longer, later responses do not wait for it until it has caught up.
 	audiencePatience = 500 * time.Millisecond
 	// serveTimeout bounds one request that asks whether a node serves a version.
 	serveTimeout = 5 * time.Second
@@ -24,9 +24,9 @@ type committed struct {
 	index, term uint64
 }
 
-// audience tracks, on the leader, which image version each of the other nodes serves. It notifies them of each committed
-// entry at once, so that the answer to a command can wait until every live broker serves the change. A client that then
-// queries another broker sees the effect.
+// audience tracks, on the leader, which image version each of the other nodes serves, that is, has applied and shows to
+// clients. It notifies them of each committed entry at once, so that the answer to a command can wait until every live
+// broker serves the change. A client that then queries another broker sees the effect.
 type audience struct {
 	store *Store
 
@@ -37,10 +37,10 @@ type audience struct {
 }
 
 type member struct {
-	newest committed // the entry that it should serve
+	newest committed // the newest entry that the node must be notified of
 	served uint64
-	busy   bool // a goroutine runs keepTelling for it
-	slow   bool // answers do not wait for it
+	busy   bool // a goroutine is running keepTelling for this node
+	slow   bool // responses do not wait for this node
 }
 
 func newAudience(s *Store) *audience {
@@ -58,8 +58,8 @@ func (s *Store) others() []raft.Server {
 	return others
 }
 
-// tell informs every other node of a committed entry at once. Raft itself does so only with the next entry, or after some
-// 100 ms.
+// tell informs every other node of a committed entry at once. Raft itself does so only with the next entry, or after its
+// commit timeout.
 func (a *audience) tell(c committed) {
 	a.mu.Lock()
 	a.newest = c
@@ -107,7 +107,7 @@ func (a *audience) keepTelling(server raft.Server, m *member) {
 		version, err := a.store.tellOne(server, c)
 		a.mu.Lock()
 		if err != nil {
-			m.busy, m.slow = false, true // the next entry tries again
+			m.busy, m.slow = false, true // retried when the next entry is committed
 			a.mu.Unlock()
 			return
 		}
@@ -118,7 +118,7 @@ func (a *audience) keepTelling(server raft.Server, m *member) {
 	}
 }
 
-// report tells the controller which version each other broker serves.
+// report passes to the controller the image version that each other broker serves.
 func (a *audience) report(c *decider) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,7 +166,7 @@ func (a *audience) wait(version uint64) {
 	}
 }
 
-// tellOne tells a node that an entry is committed, and waits until the node serves it.
+// tellOne notifies a node that an entry is committed, and waits until the node has applied it.
 func (s *Store) tellOne(server raft.Server, c committed) (version uint64, err error) {
 	// This is the message that Raft's leader would send anyway. The entry is committed and belongs to a term in which this
 	// node led, so the message stays valid even if the leader changes. A follower that lacks the entry rejects it.

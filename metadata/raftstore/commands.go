@@ -21,8 +21,8 @@ type (
 type command[In, Out any] struct {
 	// number identifies the command in calls between nodes. It must never change.
 	number procedureNumber
-	// everywhere is true if clients rely on the effect: the answer waits, for a bounded time, until every live broker
-	// serves it.
+	// everywhere is true if clients rely on the effect. The response then waits, for a limited time, until every live
+	// broker has applied the change.
 	everywhere bool
 	decide     func(c *decider, m *image, version int64, in In) (records, Out, error)
 }
@@ -55,7 +55,7 @@ type (
 	}
 )
 
-// The commands. Each must also be listed in procedures, where the other nodes find it.
+// The commands. Each must also be listed in the procedures table, so that other nodes can call it.
 var (
 	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{1, true,
 		func(c *decider, m *image, _ int64, in metadata.CreateTopics) (records, []metadata.CreateTopicResult, error) {
@@ -227,7 +227,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	}
 	err := s.removeNode(ctx, removal{Node: id})
 	if errors.Is(err, protocol.ErrVoterNotFound) || errors.Is(err, protocol.ErrInvalidRequest) {
-		return nil // it keeps no copy of the metadata, or it is running and stays a member
+		return nil // the node keeps no copy of the metadata, or it is running and stays a member
 	}
 	return err
 }

@@ -14,13 +14,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// request is one command on its way through the deciding goroutine.
+// request is one command that is queued for, or being handled by, the deciding goroutine (see Store.decide).
 type request struct {
 	ctx context.Context
-	// decide asks the controller. Its closure keeps the result; its error is for the whole command. version is the lowest
-	// version that the image can have with the records in it.
+	// decide runs the command on the controller. The closure stores the command's result itself, and returns an error only
+	// if the whole command fails. The argument version is the lowest version that the image can have once the records are
+	// applied.
 	decide func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
-	// everywhere makes the answer wait until all live brokers serve the change, see audience.
+	// everywhere makes the response wait until all live brokers have applied the change, see [audience].
 	everywhere bool
 	err        error         // read after done is closed
 	done       chan struct{} // closed when the command is over
@@ -76,8 +77,9 @@ const (
 
 var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "The change is larger than the metadata log takes."}
 
-// decide is the deciding goroutine. It takes commands in batches, each decided on committed state. It also notices when
-// this node becomes the leader. While it leads other brokers, it calls tick every second.
+// decide is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
+// committed state. It also notices when this node becomes the leader. While it leads other brokers, it calls tick every
+// second.
 func (s *Store) decide() {
 	defer close(s.decided)
 	defer s.answering.Wait()
@@ -152,7 +154,7 @@ func (s *Store) drain() {
 }
 
 // activate makes this node the controller, once it has applied all earlier entries. Its first entry raises the controller
-// epoch, which voids all entries that were decided in an earlier one.
+// epoch, so that any later entry that was decided in an earlier epoch is ignored.
 func (s *Store) activate() {
 	lastContact := s.raft.LastContact() // last contact with the previous leader
 	if err := s.raft.Barrier(0).Error(); err != nil {
@@ -229,7 +231,7 @@ func (s *Store) newUUID() protocol.UUID {
 // earlier commands in the batch produce.
 type batch struct {
 	base *metadata.Image
-	// head is base with all records decided so far, except those still in draft.
+	// head is the base image plus all records decided so far, except those that are still in the draft field.
 	head    *metadata.Image
 	draft   *metadata.Draft // the last command's records applied to head, or nil
 	count   int             // number of records
@@ -313,7 +315,7 @@ func (s *Store) decideOne(b *batch, r *request) {
 			return
 		}
 	}
-	// Every node must be able to apply what is proposed, now and in each replay, so try it first.
+	// Every node must be able to apply the proposed records, now and in every replay, so apply them to a draft first.
 	draft := metadata.NewDraft(b.head)
 	for _, record := range records {
 		if err := draft.Apply(record); err != nil {

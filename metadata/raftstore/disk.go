@@ -44,7 +44,8 @@ func (d disk) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &diskFile{File: f.(*os.File)}, nil
 }
 
-// zeroedBytes is how far past the end of the log a file is filled with zeros. raft-wal treats zeros as the end of the log.
+// zeroedBytes is the step in which a file is filled with zeros ahead of the end of the log. raft-wal treats zeros as the
+// end of the log.
 const zeroedBytes = 128 << 10
 
 // diskFile is a segment that is written to. One goroutine at a time uses it.

@@ -12,7 +12,7 @@ import (
 // entryVersion is the first byte of every entry.
 const entryVersion = 1
 
-// entry is the content of one Raft log entry: records that happen together or not at all.
+// entry is the content of one Raft log entry: records that are applied atomically.
 type entry struct {
 	// controllerEpoch is the epoch in which the records were decided. In any other epoch they are ignored.
 	controllerEpoch int32
@@ -21,7 +21,7 @@ type entry struct {
 	records []metadata.Record
 }
 
-// requestID numbers the proposals of one process of one node.
+// requestID identifies a proposal by its node, that node's process (incarnation), and a sequence number.
 type requestID struct {
 	node        int32
 	incarnation uint64

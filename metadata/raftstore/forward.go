@@ -15,11 +15,12 @@ import (
 const (
 	// leaderRetryInterval is how long a command waits before it looks for the leader again.
 	leaderRetryInterval = 20 * time.Millisecond
-	// commandTimeout bounds every command, also if its caller sets no deadline.
+	// commandTimeout limits the duration of every command, even if the caller sets no deadline.
 	commandTimeout = 30 * time.Second
 )
 
-// run has the leader carry out the command. When it returns, this node serves the image on which the answer is based.
+// run executes the command on the leader. When it returns, this node's image includes the state on which the result is
+// based.
 func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error) {
 	if s.links == nil {
 		return c.decideHere(ctx, s, in)
@@ -42,8 +43,8 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 	}
 }
 
-// CatchUp returns when this node serves everything that was committed before the call. A node that has just started may
-// have an old state on its disk.
+// CatchUp returns when this node's image contains everything that was committed before the call. A node that has just
+// started may have an old state on its disk.
 func (s *Store) CatchUp(ctx context.Context) error {
 	_, err := alterQuotasCommand.run(ctx, s, alterQuotas{}) // changes nothing
 	return err

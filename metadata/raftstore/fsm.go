@@ -20,7 +20,7 @@ type machine struct {
 	publisher *metadata.Publisher
 	logger    *slog.Logger
 
-	// Used by Raft's goroutine alone.
+	// Used only by Raft's goroutine.
 	image    *metadata.Image // the newest; published, or about to be
 	requests map[int32]requestID
 
@@ -29,7 +29,7 @@ type machine struct {
 	broken  error // why nothing can be applied any more
 }
 
-// versionWaiter waits until an image of a version or a later one is published.
+// versionWaiter waits until an image with at least the given version is published.
 type versionWaiter struct {
 	version int64
 	reached chan struct{}
@@ -50,9 +50,8 @@ func (m *machine) err() error {
 // Apply implements raft.FSM.
 func (m *machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. The responses are the term of the entry, a uint64, or an
-// error; the whole batch becomes one image. The node that decided on an entry applies it like all
-// others.
+// ApplyBatch implements raft.BatchingFSM. The response for each entry is either its term (a uint64) or an error. The whole
+// batch produces one image. The node that proposed an entry applies it in the same way as all other nodes.
 func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if err := m.err(); err != nil {
@@ -146,7 +145,7 @@ func (m *machine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool
 	return true, nil
 }
 
-// breaks stops the machine: an entry that every node must apply cannot be applied.
+// breaks stops the state machine permanently. It is called when a committed entry cannot be applied.
 func (m *machine) breaks(index uint64, err error) error {
 	err = fmt.Errorf("metadata entry %d: %w", index, err)
 	m.mu.Lock()

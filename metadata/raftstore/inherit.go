@@ -21,7 +21,7 @@ type Inherited struct {
 	Voters []int32
 }
 
-// candidate is a voter of a new cluster.
+// candidate is a voter of a new cluster, and a possible choice for the node that creates the cluster.
 type candidate struct {
 	node      int32
 	inherited *Inherited // nil if it has none

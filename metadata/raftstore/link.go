@@ -19,10 +19,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Network makes connections between the nodes of a cluster. The other end has proved that it may act for the cluster, to the
-// extent that the listener requires. A connection may have a method Expiring() bool, which reports whether it will be closed
-// soon. An accepted connection may have a method Allowed() error, which returns an error once the other end may no longer
-// act for the cluster; see [Store.Recheck].
+// Network makes connections between the nodes of a cluster. The other end of each connection has been authenticated and
+// authorized as a cluster node, as far as the listener requires that. A connection may have a method Expiring() bool,
+// which reports whether it will be closed soon. An accepted connection may have a method Allowed() error, which returns an
+// error once the other end may no longer act for the cluster; see [Store.Recheck].
 type Network interface {
 	// Dial connects to the node that listens at address, a host and a port.
 	Dial(ctx context.Context, address string) (net.Conn, error)
@@ -31,8 +31,8 @@ type Network interface {
 	Accept() (net.Conn, error)
 }
 
-// Every connection begins with a hello message and its answer. After that Raft uses it, or it carries calls, or it is parked
-// (see parked.go).
+// Every connection begins with a hello message and its answer. After that Raft uses it, or it carries remote procedure
+// calls, or it is parked: kept idle for later use (see parked.go).
 const (
 	linkVersion = 1
 
@@ -45,7 +45,7 @@ const (
 	maxHelloBytes = 8 << 10
 	helloTimeout  = 10 * time.Second
 	lastAnswers   = time.Second // how long close waits for calls that are being served
-	maxIdleLinks  = 4           // to one node
+	maxIdleLinks  = 4           // idle connections kept per node
 	maxFrameBytes = maxCommandBytes + 1<<20
 )
 
@@ -53,8 +53,8 @@ const (
 type hello struct {
 	Version   uint8
 	Kind      uint8
-	ClusterID string // empty if it does not know one yet
-	From      string // its name in Raft
+	ClusterID string // empty if the sender does not know it yet
+	From      string // the sender's name in Raft
 	To        string // the name of the wanted node; empty accepts any node at the address
 }
 
@@ -83,10 +83,11 @@ func splitAddress(a raft.ServerAddress) (name, hostPort string) {
 	return name, hostPort
 }
 
-// links are the connections of this node with others.
+// links manages this node's connections to other nodes.
 type links struct {
 	network Network
-	// greeting returns how this node describes itself. check returns an error if this node refuses a hello.
+	// greeting returns this node's description of itself. The check function returns an error if this node refuses a
+	// hello.
 	greeting func() welcome
 	check    func(hello) error
 	learn    func(welcome) bool // reports whether a refused hello is worth another try
@@ -240,11 +241,11 @@ func (l *links) serveOne(conn net.Conn, from string, c callFrame) bool {
 	return writeMessage(conn, &reply) == nil
 }
 
-// dial opens a connection and says hello. If the other node refuses, its refusal is the error.
+// dial opens a connection and sends the hello message. If the other node refuses, its refusal is the error.
 //
-// The address in the metadata may be out of date. If most controllers have new addresses, they cannot elect the leader that
-// would update the metadata. So dial also tries the address where the node last answered and the one in the configuration. A
-// wrong address does no harm, because a node refuses a hello that is meant for another node.
+// The address in the metadata may be out of date. If most controllers have new addresses, they cannot elect the leader
+// that would update the metadata. So dial also tries the address where the node last answered and the one in the
+// configuration. A wrong address does no harm, because a node refuses a hello that is meant for another node.
 func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (conn net.Conn, w welcome, err error) {
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
@@ -262,7 +263,8 @@ func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (co
 	return conn, w, err
 }
 
-// addresses returns where a node may be, the likeliest first and the address in the metadata last.
+// addresses returns the addresses at which to try a node: where it last answered, then the configured address, then the
+// one in the metadata.
 func (l *links) addresses(name, hostPort string) []string {
 	if name == "" || hostPort == "" {
 		return []string{hostPort}
@@ -291,7 +293,8 @@ func (l *links) note(asked, name, address string) {
 	}
 }
 
-// dialInTime is dialOnce with a share of the remaining time, if there are other addresses to try.
+// dialInTime is like dialOnce, but if several addresses remain to be tried (shares > 1), it uses only an equal share of
+// the time until ctx's deadline.
 func (l *links) dialInTime(ctx context.Context, shares int, kind uint8, name, hostPort string) (net.Conn, welcome, error) {
 	if deadline, ok := ctx.Deadline(); ok && shares > 1 {
 		var cancel context.CancelFunc
@@ -360,7 +363,7 @@ type callConn struct {
 // errNotSent is wrapped by errors that mean that the other node has certainly done nothing.
 var errNotSent = errors.New("not sent")
 
-// call has the node at an address carry out a procedure. ctx must have a deadline.
+// call runs a procedure on the node at the given address. ctx must have a deadline.
 func (l *links) call(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
 	var reply replyFrame
 	deadline, ok := ctx.Deadline()

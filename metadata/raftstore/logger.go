@@ -12,7 +12,8 @@ import (
 )
 
 // raftLogger passes Raft's log messages to slog at a lower level. Info messages become debug messages, because they are
-// about Raft's internals. So do the warnings of a single node, which are about uncontested elections.
+// about Raft's internals. On a single node, warnings also become debug messages, because they are only about uncontested
+// elections.
 type raftLogger struct {
 	hclog.Logger // a null logger that supplies the methods that Raft does not call
 	logger       *slog.Logger
@@ -32,7 +33,7 @@ var ordinary = map[string]bool{
 	"heartbeat timeout reached, starting election":  true,
 }
 
-// unreachable are errors of Raft that only mean that another node cannot be reached.
+// unreachable lists the Raft error messages that only mean that another node cannot be reached.
 var unreachable = map[string]bool{
 	"failed to heartbeat to":                  true,
 	"failed to appendEntries to":              true,

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxVoters is the largest number of voters. Further nodes that want to vote follow without a vote.
+	// maxVoters is the largest number of voters. Further nodes that want to vote join as non-voters.
 	maxVoters = 5
 
 	formationInterval   = 100 * time.Millisecond
@@ -143,8 +143,9 @@ func (s *Store) greeting() welcome {
 	return w
 }
 
-// recoveryMark separates the id of a cluster from the id of its last recovery, if there was one. Nodes with metadata from
-// before the recovery must not take part: entries that are not in the recovered copy would come back.
+// recoveryMark separates the id of a cluster from the id of its last recovery (see [Stopped.Recover]), if there was one.
+// Nodes with metadata from before the recovery must not take part: entries that are not in the recovered copy would come
+// back.
 const recoveryMark = "/"
 
 // clusterOf strips the recovery suffix from a cluster id.
@@ -213,8 +214,8 @@ func (s *Store) join() {
 	}
 }
 
-// isMember reports whether the configuration has this node with its address, and with a vote if it wants one and there is
-// room.
+// isMember reports whether Raft's configuration lists this node at its current address. If the node wants to vote and
+// there are fewer than maxVoters voters, it must also be listed as a voter.
 func (s *Store) isMember() bool {
 	votes, voters := false, 0
 	known := false
@@ -440,7 +441,8 @@ func (s *Store) changed(future raft.IndexFuture) error {
 // servers returns the configuration that Raft uses: the latest in the log.
 func (s *Store) servers() []raft.Server { return s.raft.GetConfiguration().Configuration().Servers }
 
-// noteConfiguration notes whether this node is alone, and makes Raft keep as much of the log as other nodes may need.
+// noteConfiguration records whether this node is the only member, and sets how many log entries Raft keeps after a
+// snapshot so that other nodes can catch up.
 func (s *Store) noteConfiguration() error {
 	servers := s.servers()
 	s.alone.Store(len(servers) == 1 && servers[0].ID == s.serverID())

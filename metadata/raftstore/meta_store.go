@@ -102,7 +102,7 @@ func (s *metaStore) Load(dir string) (types.PersistentState, error) {
 	return s.content.State, platform.SyncDir(dir)
 }
 
-// mendLocked repairs the state so that raft-wal can go on with it, see mendTail and indexSegments.
+// mendLocked repairs the state after a crash so that raft-wal can use the log, see mendTail and indexSegments.
 func (s *metaStore) mendLocked(dir string) error {
 	state, indexed, err := indexSegments(dir, s.content.State)
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *metaStore) noteEnd(index uint64) {
 	}
 }
 
-// forgetEnd clears the noted end of a log that is about to become shorter on purpose.
+// forgetEnd clears the recorded last index. It is called before the log is shortened on purpose.
 func (s *metaStore) forgetEnd() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,8 +27,8 @@ type Options struct {
 	// DirectoryID is the id that a new store gets; an existing store keeps its own. It is part of the node's name in Raft,
 	// so that a node whose disk was wiped cannot vote under its old identity.
 	DirectoryID protocol.UUID
-	// ClusterID is the id that the cluster must have, and the id of a new cluster. If it is empty, any cluster will do,
-	// and a new one gets a random id.
+	// ClusterID is the id that the cluster must have, and the id of a new cluster. If it is empty, any cluster id is
+	// accepted, and a new cluster gets a random id.
 	ClusterID string
 	// Initial returns the records with which a new cluster begins, after its id; nil means none. It is called whenever
 	// the store has no cluster yet, so the next start may call it again. If it fails, Open fails.
@@ -56,7 +56,7 @@ type Options struct {
 	Voters []Voter
 	// Votes is true if this node wants to vote.
 	Votes bool
-	// RequestTimeout bounds the requests of Raft to other nodes; 2 s.
+	// RequestTimeout is the timeout for Raft's requests to other nodes; 2 s.
 	RequestTimeout time.Duration
 
 	// HeartbeatTimeout is Raft's heartbeat timeout and election timeout; 1 s. A node that is alone does not wait for it.
@@ -65,7 +65,7 @@ type Options struct {
 	SnapshotThreshold uint64
 	// SegmentBytes is the size of a file of the log; 4 MiB.
 	SegmentBytes int
-	// FS is where the log's files are; the disk.
+	// FS is the file system for the log's files; the real disk.
 	FS types.VFS
 	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
 	// SegmentBytes then defaults to 64 KiB, because a new file is preallocated to its full size.

@@ -11,8 +11,9 @@ import (
 )
 
 // A node that is not a controller has no controller listener, so controllers cannot connect to it. Instead it opens
-// connections to every controller and leaves them there, parked. When a controller needs a connection to the node, it
-// takes a parked one and sends one byte. From then on both sides use the connection as if the controller had opened it.
+// connections to every controller and leaves them idle. We call these connections parked. When a controller needs a
+// connection to the node, it takes a parked one and sends one byte. From then on both sides use the connection as if the
+// controller had opened it.
 
 const (
 	parkedPerVoter = 4  // connections that wait at each controller
@@ -95,7 +96,7 @@ func (s *Store) parkAtVoters() {
 		return parked[address]
 	}
 	for {
-		more := false // connections are to be opened
+		more := false // more connections need to be opened
 		for _, address := range s.voterAddresses() {
 			if count(address, 0) >= parkedPerVoter {
 				continue

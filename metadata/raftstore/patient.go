@@ -14,8 +14,9 @@ const unreachableInterval = 100 * time.Millisecond
 // reaches the node, as long as this node is the leader and the configuration still lists the follower at this address.
 type patientTransport struct {
 	*raft.NetworkTransport
-	leads  func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool
-	heard  func(follower raft.ServerID, term, lastIndex uint64) // lastIndex is that of the follower's log
+	leads func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool
+	// called with the follower's last log index after each response
+	heard  func(follower raft.ServerID, term, lastIndex uint64)
 	closed <-chan struct{}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// reportPresence logs which other brokers a decision has fenced or unfenced, one line for each. Alerts made for Apache
-// Kafka's controller look for "Fencing broker".
+// reportPresence logs which other brokers a decision has fenced or unfenced, one line for each. The wording matters:
+// alerts written for Apache Kafka's controller match "Fencing broker".
 func (s *Store) reportPresence(before, after *metadata.Image) {
 	for _, b := range after.Brokers() {
 		was := before.Broker(b.ID)
@@ -32,7 +32,8 @@ func (s *Store) reportPresence(before, after *metadata.Image) {
 	}
 }
 
-// leadershipsLost counts the partitions that a broker led before, by whether another broker leads them now.
+// leadershipsLost counts the partitions that the broker led in the image before. Those that have a different leader in the
+// image after count as moved, and those that have no leader count as lost.
 func leadershipsLost(before, after *metadata.Image, broker int32) (moved, lost int) {
 	for t := range before.Topics() {
 		now := after.TopicByID(t.ID)

@@ -82,7 +82,7 @@ func (s *Store) ControllerAddresses() map[int32]string {
 	return addresses
 }
 
-// contacts holds, on the leader, what each follower last answered.
+// contacts records, on the leader, the latest response of each follower.
 type contacts struct {
 	store *Store
 
@@ -119,7 +119,8 @@ func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
 	c.followers[follower] = now
 }
 
-// of returns what is known of a follower if this node leads.
+// of returns the latest response of a follower. The boolean is false unless this node is the leader and the response is
+// from the current term.
 func (c *contacts) of(follower raft.ServerID) (contact, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,9 +21,9 @@ import (
 // Stopped is the store of a node that is not running. It is for recovering the metadata after most voters were lost.
 type Stopped struct {
 	NodeID int32
-	Voters []int32 // by the last configuration that this node has
-	// Term and Index are those of the newest entry; of several nodes the one with the higher term, then the
-	// higher index, has the newest metadata.
+	Voters []int32 // according to this node's last Raft configuration
+	// Term and Index identify the newest entry. Among several nodes, the one with the highest term, and then the highest
+	// index, has the newest metadata.
 	Term, Index uint64
 	Newest      time.Time // when the newest entry was made; zero if that is not known
 	Image       *metadata.Image
@@ -135,10 +135,10 @@ func (s *Stopped) Recover() error {
 	return raft.RecoverCluster(config, machine, s.log, s.log, s.snapshots, transport, voters)
 }
 
-// recoveredMachine is a machine whose snapshot says that it was recovered.
+// recoveredMachine wraps the state machine so that its snapshot contains the changes that a recovery requires.
 type recoveredMachine struct {
 	*machine
-	node int32 // the one that is left
+	node int32 // the surviving node
 }
 
 // recoveryMargin is added to counters that must never go back. The lost nodes may have advanced them further than this copy
@@ -192,7 +192,8 @@ func (m *recoveredMachine) recovered(p *metadata.Partition) *metadata.Partition 
 	return &next
 }
 
-// Forget removes the metadata, so that this node gets the cluster's when it starts. It closes the store.
+// Forget removes this node's metadata, so that the node receives the cluster's metadata at its next start. It closes the
+// store.
 func (s *Stopped) Forget() error {
 	// The node forgets how it voted, so it must appear to Raft as a different node. Give it a new id.
 	id := protocol.NewUUID()

@@ -16,7 +16,7 @@ import (
 // remembers the login with which every other node last connected to it, and sends nothing to a node whose login is no longer
 // authorized. A node that accepts a Raft connection connects back once, so that a new leader learns all logins.
 
-// rights are the logins of the other nodes, and the connections that this node has opened to them.
+// rights tracks the logins of the other nodes, and the connections that this node has opened to them.
 type rights struct {
 	mu     sync.Mutex
 	logins map[string]allowed // by the node's name; a node that has not connected yet has none
@@ -24,7 +24,8 @@ type rights struct {
 	shown  map[string]time.Time // by node name: when this node last connected there to show its own login
 }
 
-// allowed is a connection that another node has opened.
+// allowed is a connection that another node has opened. Its Allowed method returns an error once that node's login is no
+// longer authorized.
 type allowed interface{ Allowed() error }
 
 // watched is a connection to another node that is closed when that node is no longer authorized.
@@ -127,7 +128,7 @@ func (s *Store) Recheck() {
 // that has just started opens several connections at once.
 const showPause = time.Second
 
-// mayShow reports whether it is time to show this node's login to another node.
+// mayShow reports whether showLogin may connect to the named node now, which is at most once per showPause.
 func (r *rights) mayShow(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

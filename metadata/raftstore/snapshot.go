@@ -79,7 +79,7 @@ func (s *snapshot) write(out io.Writer) error {
 		section = metadata.AppendRecord(section, r)
 		count++
 		if before > 0 && len(section) > maxSectionBytes {
-			// A large record has a section to itself.
+			// The new record would make the section too large, so it goes into a section of its own.
 			if err := writeSection(out, sectionRecords, section[:before]); err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func (r *sectionReader) next() (kind byte, payload []byte, err error) {
 	return head[0], r.buf, nil
 }
 
-// readSnapshot reads what write wrote.
+// readSnapshot reads a snapshot written by snapshot.write.
 func readSnapshot(src io.Reader) (*metadata.Image, map[int32]requestID, error) {
 	in := sectionReader{src: bufio.NewReaderSize(src, sectionBytes)}
 	kind, payload, err := in.next()

@@ -33,20 +33,20 @@ type Store struct {
 	log     *wal.WAL
 	meta    *metaStore // the meta store of log; log.Close does not close it
 	machine *machine
-	// links are the connections with other nodes, nil if there are none. transport is Raft's.
+	// links manages the connections to other nodes; it is nil if there is no Network. The next field is Raft's transport.
 	links     *links
 	transport raft.Transport
-	network   *raft.NetworkTransport // under transport; nil without links
+	network   *raft.NetworkTransport // the transport that the field above wraps; nil if links is nil
 	audience  *audience
 	contacts  *contacts
 	inherited *Inherited    // what Options.Inherited says; read after links are started
-	opened    chan struct{} // closed when there is a Raft node, or never will be
+	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
 	decided   chan struct{} // closed when the deciding goroutine has ended and all commands are answered
 	failed    chan error    // holds the first failed write of the log
-	// requests is what the deciding goroutine takes commands from. When it is full, callers
-	// wait until their context is over.
+	// requests is the queue of the deciding goroutine (see Store.decide). When it is full, callers wait until their
+	// context ends.
 	requests chan *request
 
 	startErr  error // read after ready is closed
@@ -63,12 +63,12 @@ type Store struct {
 	// metadata.
 	told atomic.Pointer[string]
 
-	// Used by the deciding goroutine alone.
+	// Used only by the deciding goroutine.
 	controller *controller.Controller
 	request    requestID // of the last proposal
 	leading    bool
 	scratch    []byte
-	answering  sync.WaitGroup // goroutines that answer what is committed, see decideBatch
+	answering  sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
 }
 
 var _ metadata.Store = (*Store)(nil)
@@ -245,8 +245,8 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	return nil
 }
 
-// makeDir creates the directory and denies access to other users, also if an earlier version created it. Its files have
-// passwords in settings, and the credentials of SCRAM users.
+// makeDir creates the directory and denies access to other users, even if an earlier version created it. Its files contain
+// passwords from the configuration and the credentials of SCRAM users.
 func (s *Store) makeDir() error {
 	if err := os.MkdirAll(filepath.Dir(s.opts.Dir), 0o755); err != nil {
 		return err
@@ -264,7 +264,7 @@ func (s *Store) makeDir() error {
 	return nil
 }
 
-// connect makes Raft's transport.
+// connect creates Raft's transport.
 func (s *Store) connect(logger *raftLogger) {
 	if s.opts.Network == nil {
 		_, s.transport = raft.NewInmemTransport(raft.ServerAddress("local"))
@@ -390,7 +390,7 @@ func (s *Store) raftConfig(logger *raftLogger) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = s.serverID()
 	config.Logger = logger
-	// See openRaft for why the first timeout is a little longer.
+	// The initial timeout is slightly longer than configured, so that openRaft can trigger an election by lowering it.
 	config.HeartbeatTimeout = s.opts.HeartbeatTimeout + time.Millisecond
 	config.ElectionTimeout = config.HeartbeatTimeout
 	config.LeaderLeaseTimeout = s.opts.HeartbeatTimeout
@@ -431,7 +431,7 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 	return nil // if this node is not listed, it was removed or has not joined yet
 }
 
-// watchForCluster lets Open return on a follower, once its image has the id of the cluster.
+// watchForCluster unblocks Open on a follower, once the follower's image contains the cluster id.
 func (s *Store) watchForCluster(_ *metadata.Delta, image *metadata.Image) {
 	if !s.isAlone() && image.ClusterID() != "" {
 		s.start(s.checkClusterID(image))
@@ -445,7 +445,7 @@ func (s *Store) checkClusterID(image *metadata.Image) error {
 	return nil
 }
 
-// start lets Open return.
+// start unblocks Open, which fails with err if that is not nil. Only the first call has an effect.
 func (s *Store) start(err error) {
 	s.startOnce.Do(func() {
 		s.startErr = err
@@ -505,7 +505,8 @@ func (s *Store) IsLeader() bool { return s.raft.State() == raft.Leader }
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		if !s.isAlone() && s.IsLeader() {
-			// Otherwise the other nodes would notice only after a timeout that their leader is gone.
+			// Transfer the leadership. Otherwise the other nodes would notice only after a timeout that their leader is
+			// gone.
 			if err := s.raft.LeadershipTransfer().Error(); err != nil {
 				s.opts.Logger.Info("No other node takes over the metadata before this one stops", "err", err)
 			}

@@ -71,7 +71,7 @@ func scanTail(f io.ReaderAt) (sealedTail, error) {
 		case frameCommit:
 			previous, last = last, commit{end: at + frameHeaderSize, entries: entries, crc: value}
 		default:
-			more = false // zeros, or what a crash left
+			more = false // zeros, or garbage left by a crash
 		}
 		at += frameHeaderSize + (size+frameHeaderSize-1)&^(frameHeaderSize-1)
 	}
@@ -133,8 +133,8 @@ func mendTail(dir string, state types.PersistentState, noted uint64) (_ types.Pe
 }
 
 // indexSegments writes an index into each segment that was sealed without one, and returns the state with which the log
-// can be read. raft-wal seals the last segment this way when a follower replaces entries that were never committed, and
-// can read the segment only until the process ends. The index overwrites the entries that were removed.
+// can be read. raft-wal seals the last segment without an index when a follower replaces entries that were never
+// committed, and can read the segment only until the process ends. The index overwrites the entries that were removed.
 func indexSegments(dir string, state types.PersistentState) (_ types.PersistentState, changed bool, err error) {
 	for i, s := range state.Segments {
 		if s.SealTime.IsZero() || s.IndexStart != 0 {

@@ -119,13 +119,13 @@ func appendError(dst []byte, err error) []byte {
 	return append(dst, message...)
 }
 
-// decoder reads values out of a message.
+// decoder decodes values from a message.
 type decoder struct {
 	src    []byte
-	budget int // bytes of memory that may still be taken
+	budget int // bytes of memory that decoding may still allocate
 }
 
-// decodeValue reads what appendValue wrote into out, a pointer.
+// decodeValue decodes the output of appendValue and stores the result in out, which must be a pointer.
 func decodeValue(src []byte, out any) error {
 	d := &decoder{src: src, budget: maxDecodedBytes}
 	return d.value(reflect.ValueOf(out).Elem())
