@@ -53,7 +53,7 @@ func (s *Store) deleteAsController(path string) error {
 	return err
 }
 
-// electAsAsked elects the preferred leaders that a tool has asked for.
+// electAsAsked runs the preferred leader elections that a tool has requested in preferredElectionPath.
 func (s *Store) electAsAsked() error {
 	for {
 		entries, stat, err := s.readPartitions(preferredElectionPath)
@@ -82,7 +82,8 @@ func (s *Store) electAsAsked() error {
 	}
 }
 
-// reassignAsAsked begins the reassignments that a tool has asked for, or ends the request when all of them are complete.
+// reassignAsAsked starts the reassignments that a tool has requested in reassignPath. It removes completed ones from that
+// znode, and deletes the znode when all are complete.
 func (s *Store) reassignAsAsked() error {
 	for {
 		entries, stat, err := s.readPartitions(reassignPath)
@@ -103,7 +104,7 @@ func (s *Store) reassignAsAsked() error {
 		})
 		switch {
 		case len(left) == len(entries) && len(left) > 0:
-			return nil // publish triggers another check when partitions change
+			return nil // Store.publish triggers another check when partitions change
 		case len(left) == 0:
 			err = s.deleteAsController(reassignPath)
 		default: // drop the completed ones, or the next controller would redo them and undo later changes
@@ -115,7 +116,7 @@ func (s *Store) reassignAsAsked() error {
 	}
 }
 
-// keepEntries reduces the request of a tool to the reassignments that are not complete.
+// keepEntries rewrites the reassignment znode so that it lists only the given reassignments, which are still in progress.
 func (s *Store) keepEntries(left []partitionEntry, version int32) error {
 	t := &transaction{store: s}
 	t.set(reassignPath, encode(&partitionsNode{Version: 1, Partitions: left}), version)
@@ -138,7 +139,7 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 				continue // done by an earlier controller
 			}
 			in.Reassignments = append(in.Reassignments, metadata.Reassignment{TopicPartition: protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition},
-				Replicas: append([]int32{}, e.Replicas...)}) // nil would cancel
+				Replicas: append([]int32{}, e.Replicas...)}) // copied, because a nil list would cancel the reassignment
 		}
 		records, results := c.AlterPartitionReassignments(m, in)
 		for _, r := range results {
@@ -187,7 +188,8 @@ func (s *Store) electUnclean() error {
 // imbalanced finds the live brokers for which more than the given percentage of their preferred partitions are led by other
 // brokers. It returns the partitions that these brokers can take back now.
 func imbalanced(m *metadata.Image, percentage int) (all []protocol.TopicPartition) {
-	// Both maps are keyed by preferred leader. The map led holds the partitions that their preferred leader does not lead.
+	// Both maps are keyed by preferred leader. The first counts its preferred partitions, and the second lists those of
+	// them that it does not lead.
 	preferred, led := map[int32]int{}, map[int32][]protocol.TopicPartition{}
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {

@@ -12,8 +12,8 @@ import (
 )
 
 // assignTopics creates topics that this broker needs, without the controller. It writes settings and assignments to
-// ZooKeeper, as Apache Kafka's brokers do, and the controller brings the partitions online. It returns when this broker
-// knows their leaders.
+// ZooKeeper, as Apache Kafka's brokers do, and the controller brings the partitions online. assignTopics returns once this
+// broker knows the leaders of those partitions.
 func (s *Store) assignTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	var results []metadata.CreateTopicResult
 	var assigned []*metadata.Topic
@@ -70,7 +70,7 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 	return results, assigned, nil
 }
 
-// waitForLeaders waits until the image has a topic with a leader for each partition.
+// waitForLeaders waits until the image contains the named topic and the given number of its partitions have a leader.
 func (s *Store) waitForLeaders(ctx context.Context, name string, partitions int) error {
 	for {
 		leaders := 0

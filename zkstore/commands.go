@@ -14,7 +14,8 @@ import (
 // runner is Store.run, Store.runAndTell or Store.runAnywhere.
 type runner func(context.Context, decision) error
 
-// command carries out a decision and returns its result, or the error of the whole command.
+// command passes the function decide to the runner, and returns the result of the decision or the error of the whole
+// command.
 func command[T any](ctx context.Context, run runner, decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, T, error)) (T, error) {
 	var result T
 	err := run(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, err error) {
@@ -172,7 +173,8 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 		})
 }
 
-// alterConfigs refuses the items for which check returns an error, and passes the others to alter.
+// alterConfigs rejects the items for which the check function returns an error, and passes the remaining items to the
+// alter function.
 func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error), alter func([]T) ([]metadata.ConfigResult, error)) ([]metadata.ConfigResult, error) {
 	kept, refused := make([]T, 0, len(all)), make([]metadata.ConfigResult, len(all))
 	for i := range all {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// connection is one connection to a ZooKeeper server. It reads the answer to the request for a session itself,
-// and authenticates before the client library sends anything else.
+// connection is one connection to a ZooKeeper server. It intercepts the server's response to the session request, so that
+// it can authenticate before the client library sends anything else.
 type connection struct {
 	net.Conn
 	host      string // as named in zookeeper.connect
@@ -35,9 +35,9 @@ type connection struct {
 // handshakeMaxBytes limits the size of a server's handshake responses.
 const handshakeMaxBytes = 64 << 10
 
-// handshakeTimeout returns how long to wait for the first answers of a server, after a number of failures. It is short at
-// first, because a server that is starting accepts connections and never answers on them. It grows, because a busy
-// ensemble needs more time.
+// handshakeTimeout returns how long to wait for a server's handshake responses, given the number of failed attempts so
+// far. It is short at first, because a server that is starting accepts connections and never answers on them. It grows,
+// because a busy ensemble needs more time.
 func handshakeTimeout(failures int32) time.Duration {
 	return min(time.Second<<min(failures, 4), 10*time.Second)
 }
@@ -87,7 +87,7 @@ type frameReader struct {
 	left int    // bytes of the current response that remain to be skipped
 }
 
-// read takes the next bytes of the stream and calls found for each id in them.
+// read consumes the next bytes of the stream and calls the function found for each request id in them.
 func (r *frameReader) read(b []byte, found func(id int32)) {
 	for len(b) > 0 {
 		if r.left > 0 {
@@ -149,7 +149,7 @@ func (c *connection) readFrame() ([]byte, error) {
 	return body, err
 }
 
-// saslRequest is ZooKeeper's number of the request that carries a SASL token.
+// saslRequest is ZooKeeper's opcode for a request that carries a SASL token.
 const saslRequest = 102
 
 // authenticate carries out the SASL exchange.
@@ -199,8 +199,8 @@ var errAuthentication = errors.New("the server refuses the credentials")
 // for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have
 // arrived.
 //
-// Other requests do not count. If the process is paused, responses to requests from before the pause may be read after new
-// requests have been sent, and would be mistaken for responses to the new requests.
+// Other requests do not extend the lease. If the process is paused, responses to requests from before the pause may be
+// read after new requests have been sent, and would be mistaken for responses to the new requests.
 type lease struct {
 	timeout atomic.Int64
 	heard   atomic.Pointer[time.Time] // send time of the newest ping that is known to have arrived
@@ -221,7 +221,7 @@ func (l *lease) connects(now time.Time) {
 	l.sent = []time.Time{now}
 }
 
-// pings notes when a ping is sent.
+// pings records the time at which a ping is sent.
 func (l *lease) pings(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -239,8 +239,8 @@ func (l *lease) answered() {
 	}
 }
 
-// isSure reports whether the session cannot have expired yet. The monotonic clock and the wall clock must agree on this,
-// because the first stops while the machine sleeps and the second can be changed.
+// isSure reports whether the session is certain to be still alive. The monotonic clock and the wall clock must agree on
+// this, because the first stops while the machine sleeps and the second can be changed.
 func (l *lease) isSure() bool {
 	heard := l.heard.Load()
 	if heard == nil {

@@ -125,7 +125,8 @@ func (s *Store) setConsumerOffset(ctx context.Context, path string, data []byte)
 	})
 }
 
-// untilConnected repeats f while there is no connection or session, until ctx ends.
+// untilConnected calls f, and retries it for as long as it fails because the connection or session is lost, or until ctx
+// ends.
 func (s *Store) untilConnected(ctx context.Context, f func(*session) error) error {
 	for {
 		if ctx.Err() != nil {

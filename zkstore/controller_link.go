@@ -17,7 +17,7 @@ import (
 
 // controllerLink is the connection to the broker that is the controller.
 type controllerLink struct {
-	turn chan struct{} // a lock: holds one element while a request uses the next three fields
+	turn chan struct{} // used as a lock: holds one element while a request uses the next three fields
 
 	controller int32
 	epoch      int32 // of the controller
@@ -43,7 +43,7 @@ func (l *controllerLink) disconnect() {
 	}
 }
 
-// begin returns a context that the method abandoned can cancel.
+// begin returns the context for a request. Calling controllerLink.abandoned cancels it.
 func (l *controllerLink) begin(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()
@@ -62,8 +62,8 @@ func (l *controllerLink) abandoned() {
 	}
 }
 
-// ask sends a request to the controller. If there is none, or if it does not answer, the error is ErrNotController, and
-// the caller asks again.
+// ask sends a request to the controller. If there is no controller or it does not respond, the error is ErrNotController,
+// and the caller should retry.
 func (s *Store) ask(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	l := s.link
 	select {
@@ -74,7 +74,7 @@ func (s *Store) ask(ctx context.Context, request kmsg.Request) (kmsg.Response, e
 	}
 	ctx, cancel := l.begin(ctx)
 	defer cancel()
-	image := s.Image() // read after begin, so that no change of the controller is missed
+	image := s.Image() // read after l.begin, so that no controller change is missed
 	broker := image.Broker(image.ControllerID())
 	if broker == nil || broker.ID == s.opts.NodeID || s.opts.Dial == nil {
 		return nil, protocol.ErrNotController
@@ -107,7 +107,7 @@ func (s *Store) epochOfBroker() int64 {
 	return -1
 }
 
-// askISRs sends the ISR changes that leaders of this broker propose to the controller.
+// askISRs sends the controller the ISR changes that this broker's partition leaders propose.
 func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
 	image := s.Image()
 	request := kmsg.NewPtrAlterPartitionRequest()
@@ -197,7 +197,7 @@ func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBl
 	return metadata.ProducerIDBlock{First: response.ProducerIDStart, Count: response.ProducerIDLen}, nil
 }
 
-// takeProducerIDs reserves a block of producer ids in ZooKeeper. With mu held.
+// takeProducerIDs reserves a block of producer ids in ZooKeeper. The caller must hold mu.
 func (s *Store) takeProducerIDs() (block metadata.ProducerIDBlock, err error) {
 	for {
 		data, stat, err := s.session.get(producerIDsPath)
@@ -224,8 +224,8 @@ func (s *Store) takeProducerIDs() (block metadata.ProducerIDBlock, err error) {
 	}
 }
 
-// shutdownPause is how long a stopping broker waits before it asks the controller again, and shutdownTries is how often it
-// asks. The limit is needed because a partition with no other in-sync replica cannot be moved.
+// shutdownPause is the delay between the ControlledShutdown requests of a stopping broker, and shutdownTries is the
+// maximum number of requests. The limit is needed because a partition with no other in-sync replica cannot be moved.
 const (
 	shutdownPause = time.Second
 	shutdownTries = 3

@@ -16,7 +16,7 @@ type deletion struct {
 	waitsFor []int32
 }
 
-// beginDeletion notes which other brokers have replicas of a deleted topic.
+// beginDeletion starts to track the deletion of a topic, and records which other brokers have replicas of it.
 func (s *Store) beginDeletion(topic *metadata.Topic) {
 	d := &deletion{topic: topic}
 	s.deletions[topic.Name] = d
@@ -34,7 +34,7 @@ func (s *Store) beginDeletion(topic *metadata.Topic) {
 	}
 }
 
-// endDeletions removes the znodes of deleted topics of which no other broker has a replica any more.
+// endDeletions removes the znodes of each deleted topic whose replicas all other brokers have deleted.
 func (s *Store) endDeletions() (err error) {
 	for name, d := range s.deletions {
 		if len(d.waitsFor) == 0 {
@@ -53,7 +53,8 @@ func (s *Store) endDeletion(name string) error {
 	return nil
 }
 
-// finishDeletions deletes the topics that a tool or an earlier controller has marked, and those whose znodes could not be removed before.
+// finishDeletions deletes the topics that a tool or an earlier controller has marked for deletion under deleteTopicsPath.
+// It also retries the topics whose znodes could not be removed earlier.
 func (s *Store) finishDeletions() error {
 	names, err := s.session.children(deleteTopicsPath)
 	if err != nil {
@@ -85,7 +86,8 @@ func (s *Store) finishDeletions() error {
 	return errors.Join(err, s.endDeletions()) // also covers topics whose marker was deleted but the response was lost
 }
 
-// deleteTopic removes a topic's znodes. The mark that the topic is being deleted goes last.
+// deleteTopic removes a topic's znodes. The znode that marks the topic for deletion is removed last, so that an
+// interrupted deletion is resumed.
 func (s *Store) deleteTopic(name string) error {
 	for _, path := range []string{topicsPath + "/" + name, configPath + "/topics/" + name, deleteTopicsPath + "/" + name} {
 		if err := s.deleteTree(path); err != nil {

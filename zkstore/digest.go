@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// Digest logs in to ZooKeeper with a password by DIGEST-MD5 (RFC 2831), the only mechanism with
-// passwords that ZooKeeper has.
+// Digest returns a SASL mechanism that logs in to ZooKeeper with DIGEST-MD5 (RFC 2831), the only password-based mechanism
+// that ZooKeeper supports.
 func Digest(user, password string) sasl.Mechanism { return digest{user, password} }
 
 type digest struct{ user, password string }
@@ -33,7 +33,7 @@ type digestSession struct {
 	expected    string // the server's proof that it knows the password; "" before its challenge
 }
 
-// digestURI is the name of the service, as ZooKeeper's servers have it.
+// digestURI is the service name that ZooKeeper servers expect.
 const digestURI = "zookeeper/zk-sasl-md5"
 
 // Challenge implements sasl.Session.
@@ -68,7 +68,7 @@ func quoteDigest(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s) + `"`
 }
 
-// parseDigestFields reads name=value pairs between commas. Values may be quoted.
+// parseDigestFields parses comma-separated name=value pairs. Values may be quoted.
 func parseDigestFields(text string) (map[string]string, error) {
 	fields := map[string]string{}
 	for text != "" {

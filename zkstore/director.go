@@ -19,7 +19,7 @@ import (
 // acknowledged. It runs until the broker is gone.
 type director struct {
 	store  *Store
-	broker *metadata.Broker // as it has registered
+	broker *metadata.Broker // the receiving broker's registration
 	epoch  int32            // of the controller
 	wake   chan struct{}    // holds one token while there may be something to send
 	cancel context.CancelFunc
@@ -53,7 +53,7 @@ func (s *Store) keepDirectors() {
 	}
 }
 
-// wakeDirectors makes all directors look for something to send. With mu held.
+// wakeDirectors makes all directors check for changes to send. The caller must hold mu.
 func (s *Store) wakeDirectors() {
 	for _, d := range s.directors {
 		select {
@@ -153,7 +153,7 @@ func (d *director) send(ctx context.Context, conn Conn, delta *metadata.Delta, d
 	return nil
 }
 
-// controllerTimeout is how long a broker may take for a request of the controller (controller.socket.timeout.ms).
+// controllerTimeout is how long the controller waits for a broker's response (controller.socket.timeout.ms).
 const controllerTimeout = 30 * time.Second
 
 // leaderAndISRRequest returns the request that makes replicas lead or follow, nil if there are none.
@@ -226,8 +226,8 @@ func updateMetadataRequest(delta *metadata.Delta, brokerEpoch int64) kmsg.Reques
 	return r
 }
 
-// stopReplicaRequest returns the request to delete the replicas that a broker should not have any more, and those of
-// deleted topics. It is nil if there are none.
+// stopReplicaRequest returns a request that deletes the replicas that are no longer assigned to the broker, and the
+// replicas of deleted topics. It returns nil if there are none.
 func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []metadata.ReplicaCommand, deletions []*metadata.Topic) kmsg.Request {
 	r := kmsg.NewPtrStopReplicaRequest()
 	// Use version 3, because kmsg encodes two fields of version 4 in the wrong order.
@@ -255,8 +255,8 @@ func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []met
 	return r
 }
 
-// undelivered returns the newest image, the deleted topics of which the broker may still have replicas, and all deleted
-// topics whose znodes still exist.
+// undelivered returns the newest image and two lists of deleted topics: those whose replicas the broker may still have,
+// and all those whose znodes still exist.
 func (s *Store) undelivered(broker int32) (image *metadata.Image, topics, pending []*metadata.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -314,10 +314,10 @@ func (s *Store) noteFailedReplicas(broker *metadata.Broker, answer *kmsg.LeaderA
 	})
 }
 
-// deliveryPatience is the longest time that a command waits for the other brokers to serve its changes.
+// deliveryPatience is the longest time that a command waits for the other brokers to acknowledge its changes.
 const deliveryPatience = 500 * time.Millisecond
 
-// awaitDelivery waits until all other brokers serve the current image, for at most deliveryPatience.
+// awaitDelivery waits until all other brokers have acknowledged the current image, for at most deliveryPatience.
 func (s *Store) awaitDelivery(ctx context.Context) {
 	timeout := time.NewTimer(deliveryPatience)
 	defer timeout.Stop()

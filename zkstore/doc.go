@@ -1,11 +1,11 @@
-// Package zkstore keeps the cluster's metadata in ZooKeeper, in the znodes and formats of Apache
-// Kafka 2.8 to 3.9, so that Kafka's tools and other programs that read them go on working.
+// Package zkstore keeps the cluster's metadata in ZooKeeper, in the znodes and formats of Apache Kafka 2.8 to 3.9, so that
+// Kafka's tools and other programs that read them continue to work.
 //
 // One broker of a cluster is the controller. If it is this broker, the [Store] makes decisions with metadata/controller,
-// writes the changes as one ZooKeeper transaction that is fenced by the controller epoch, and then publishes the new image.
-// If another broker is the controller, it sends this broker the state of brokers and partitions, and commands for its
-// replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker writes settings, users,
-// quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
+// writes the changes as one ZooKeeper transaction that is fenced by the controller epoch, and then publishes the new
+// image. If another broker is the controller, that broker sends this one the state of brokers and partitions, and commands
+// for its replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker writes
+// settings, users, quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
 //
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //

@@ -13,9 +13,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// settleController finds out which broker is the controller. If there is none, this broker becomes the controller, unless an
-// Apache Kafka broker is registered, or other brokers are registered and this one is not yet. In a new session it also reads
-// all metadata. The caller must hold mu.
+// settleController finds out which broker is the controller. If there is none, this broker becomes the controller, except
+// in two cases: an Apache Kafka broker is registered, or other brokers are registered while this one is not yet. In a new
+// session it also reads all metadata. The caller must hold mu.
 func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 	data, _, err := s.session.get(migrationPath)
 	if err != nil {
@@ -82,8 +82,8 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 	}
 }
 
-// stand makes this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller epoch,
-// in one transaction.
+// stand tries to make this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller
+// epoch, in one transaction.
 func (s *Store) stand() (epoch int32, err error) {
 	if err := s.session.ensure(s.aclFor, controllerEpochPath); err != nil {
 		return 0, err
@@ -92,7 +92,8 @@ func (s *Store) stand() (epoch int32, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// The znode may have been deleted. The epoch must still increase, because brokers ignore a controller with a lower one.
+	// The znode /controller_epoch may have been deleted. The epoch must still increase, because brokers ignore a
+	// controller with a lower epoch.
 	epoch = max(before, s.Image().ControllerEpoch()) + 1
 	node := encode(&controllerNode{Version: 2, BrokerID: s.opts.NodeID, Timestamp: strconv.FormatInt(time.Now().UnixMilli(), 10), KRaftEpoch: -1})
 	responses, err := s.session.multi(
@@ -143,13 +144,13 @@ func (s *Store) beginReign(epoch int32) error {
 	s.inOrder = false
 	if err := s.putInOrder(); err != nil {
 		s.logger.Warn("The new controller cannot bring all in order yet", "err", err)
-		s.session.noteChange(s.session.chroot + controllerPath) // refresh tries again
+		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.refresh try again
 	}
 	return nil
 }
 
 // putInOrder completes what an earlier controller has left unfinished: deletions, partitions without a first leader,
-// elections and reassignments. With mu held.
+// elections and reassignments. The caller must hold mu.
 func (s *Store) putInOrder() error {
 	err := errors.Join(s.finishDeletions(), s.bringOnline(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.TakeOver(m), nil
@@ -158,8 +159,8 @@ func (s *Store) putInOrder() error {
 	return err
 }
 
-// beginFollowing notes which broker is the controller, or that there is none. From then on the controller's requests
-// bring the changes of brokers and partitions. With mu held.
+// beginFollowing records which other broker is the controller, or that there is none. From then on, this broker learns of
+// changes to brokers and partitions from the controller's requests. The caller must hold mu.
 func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 	clear(s.deletions)
 	s.keepDirectors()

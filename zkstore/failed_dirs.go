@@ -25,7 +25,7 @@ type failedDirNode struct {
 
 // tellFailures notifies the controller if this broker has failed directories or replicas that were not reported yet, or if
 // replicas are back in service. The latter matters because an Apache Kafka controller does not elect a replica that was
-// offline when it last checked.
+// offline when the controller last checked.
 func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	count, told := int32(len(h.OfflineDirs)), s.toldReplicas.Load()
 	isNew := func(tp protocol.TopicPartition) bool { return told == nil || !slices.Contains(*told, tp) }
@@ -46,7 +46,7 @@ func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) e
 	return err
 }
 
-// followFailedDirs handles, as the controller, the reports of failed directories. With mu held.
+// followFailedDirs runs on the controller and handles the brokers' reports under failedDirsPath. The caller must hold mu.
 func (s *Store) followFailedDirs() error {
 	names, err := s.session.children(failedDirsPath)
 	for _, name := range names {
@@ -56,7 +56,7 @@ func (s *Store) followFailedDirs() error {
 		if failed == nil && json.Unmarshal(data, &node) == nil {
 			if d := s.directors[node.Broker]; d != nil {
 				d.cancel()
-				delete(s.directors, node.Broker) // the new director sends the full state
+				delete(s.directors, node.Broker) // keepDirectors starts a new director, which resends the full state
 			} else if node.Broker == s.opts.NodeID {
 				failed = s.leaveFailedLogs()
 			}

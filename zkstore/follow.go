@@ -91,7 +91,7 @@ func (s *Store) renewSession(ctx context.Context) {
 }
 
 // refresh rereads the znodes that have changed. These include this broker's own writes, for which rereading has no effect.
-// If another broker is the controller, broker changes and most topic changes come in its requests instead.
+// If another broker is the controller, broker changes and most topic changes arrive in the controller's requests instead.
 func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error {
 	if _, ok := changed[controllerPath]; ok {
 		if err := s.settleController(ctx, false); err != nil {
@@ -100,8 +100,8 @@ func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error 
 	}
 	leads := s.leads.Load()
 	var failed error
-	// Each result is applied before the next znode is read, which may depend on it. A znode that cannot be understood
-	// must not keep the controller from noticing changes of brokers.
+	// Apply each result before reading the next znode, because that read may depend on it. Collect errors and continue: a
+	// malformed znode must not keep the controller from noticing broker changes.
 	take := func(records []metadata.Record, err error) { failed = errors.Join(failed, err, s.apply(records)) }
 	brokersChanged := false
 	for path := range changed {
@@ -147,8 +147,8 @@ func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error 
 	return errors.Join(failed, s.bringOnline())
 }
 
-// followBrokers handles, on the controller, brokers that have registered or gone. Any other broker only checks whether a
-// controller is needed.
+// followBrokers is called when a broker has registered or disappeared. The controller applies that change. Any other
+// broker only checks whether a controller must be elected.
 func (s *Store) followBrokers(ctx context.Context) error {
 	if !s.leads.Load() {
 		if s.Image().ControllerID() == metadata.NoLeader {
@@ -221,7 +221,8 @@ func (s *Store) bringOnline() error {
 	})
 }
 
-// changes reads the znodes that the new notifications in dir refer to.
+// changes processes the new change notifications, which are sequential znodes under dir. It rereads the znodes that they
+// refer to.
 func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
 	names, err := s.session.children(dir)
 	if err != nil {
@@ -254,7 +255,7 @@ func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
 	return all, s.purge(dir, names)
 }
 
-// notificationAge is for how long notifications are kept.
+// notificationAge is how long change notifications are kept.
 const notificationAge = 15 * time.Minute
 
 func (s *Store) purge(dir string, names []string) error {

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The JSON texts of znodes, as Apache Kafka 3.9 writes them. Older versions of them lack
-// fields, and are read too.
+// These types mirror the JSON content of the znodes, as Apache Kafka 3.9 writes it. Older versions lack some fields, and
+// can be read too.
 type (
 	clusterIDNode struct {
 		Version string `json:"version"`
@@ -125,7 +125,7 @@ func decode(path string, data []byte, node any) error {
 	return nil
 }
 
-// unclearError means that a znode cannot be understood or written.
+// unclearError reports that a znode is malformed, or that this broker is not permitted to write it.
 type unclearError struct {
 	path string
 	err  error
@@ -136,7 +136,7 @@ func (e *unclearError) Error() string {
 }
 func (e *unclearError) Unwrap() error { return e.err }
 
-// topicNodeOf is the znode of a topic's assignment.
+// topicNodeOf returns the content of the znode that holds a topic's assignment.
 func topicNodeOf(t *metadata.Topic) *topicNode {
 	n := &topicNode{Version: 3, Partitions: map[string][]int32{}, Adding: map[string][]int32{}, Removing: map[string][]int32{}}
 	if !t.ID.IsZero() {
@@ -209,7 +209,7 @@ func securityProtocolOf(name string) metadata.SecurityProtocol {
 	return -1
 }
 
-// aclResource is a resource pattern that has ACLs. ZooKeeper has one znode for each.
+// aclResource is a resource pattern that has ACLs. ZooKeeper has one znode per such pattern.
 type aclResource struct {
 	resourceType acl.ResourceType
 	patternType  acl.PatternType
@@ -228,8 +228,8 @@ func (r aclResource) path() string {
 	return root + "/" + r.resourceType.Name() + "/" + r.name
 }
 
-// aclsOf reads the ACLs of a resource. ZooKeeper has no ids for them, so they are computed from the contents, and are the
-// same for every reader.
+// aclsOf parses the ACLs of a resource. ZooKeeper stores no ACL ids, so each id is computed from the ACL's content and is
+// the same on every broker.
 func aclsOf(r aclResource, data []byte) ([]metadata.ACL, error) {
 	var n aclNode
 	if err := decode(r.path(), data, &n); err != nil {

@@ -17,7 +17,7 @@ type Metadata struct {
 	Image      *metadata.Image // without brokers
 	Brokers    []RegisteredBroker
 	Controller int32 // -1 if there is none
-	// ControllerEpoch is the number of the last controller.
+	// ControllerEpoch is the epoch of the most recent controller.
 	ControllerEpoch int32
 	// Unfinished lists what only brokers can complete: deletions, partitions that were never online, and the like.
 	Unfinished []string
@@ -29,7 +29,8 @@ type RegisteredBroker struct {
 	IsOurs bool // the broker runs Barnabas
 }
 
-// ReadMetadata reads all that a cluster keeps in ZooKeeper, and changes nothing there. Passwords of all brokers are decoded by opts.Passwords.
+// ReadMetadata reads all of a cluster's metadata from ZooKeeper, without changing anything. It decrypts the passwords of
+// all brokers with opts.Passwords.
 func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 	opts.complete()
 	connecting, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
@@ -41,7 +42,7 @@ func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 	defer session.close()
 	out := &Metadata{Controller: metadata.NoLeader}
 	var mu sync.Mutex
-	notRead := map[string]error{} // passwords, by znode and key
+	notRead := map[string]error{} // errors for passwords that cannot be decrypted, by znode and key
 	r := &reader{session: session, image: metadata.EmptyImage(), isDeleted: func(string) bool { return false },
 		readable: func(path string, config map[string]string) map[string]string {
 			if !strings.HasPrefix(path, "brokers/") {
@@ -95,7 +96,7 @@ func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 	return out, nil
 }
 
-// readState reads which brokers are there, which one is the controller, and which operations are not finished.
+// readState reads which brokers are registered, which one is the controller, and which operations are not finished.
 func (m *Metadata) readState(r *reader) error {
 	deletions, err := r.session.children(deleteTopicsPath)
 	for _, topic := range deletions {

@@ -30,7 +30,7 @@ import (
 // Without a secret no password can be read or written. In the field comments, the default follows the semicolon.
 type PasswordEncoder struct {
 	Secret     string // password.encoder.secret
-	OldSecret  string // password.encoder.old.secret: passwords that use it are encrypted anew at the start
+	OldSecret  string // password.encoder.old.secret: passwords encrypted with it are re-encrypted at startup
 	KeyFactory string // password.encoder.keyfactory.algorithm; PBKDF2WithHmacSHA512
 	Cipher     string // password.encoder.cipher.algorithm; AES/CBC/PKCS5Padding
 	KeyLength  int    // password.encoder.key.length, in bits; 128
@@ -47,7 +47,7 @@ const (
 
 const (
 	encoderSaltBytes     = 256
-	encoderMaxIterations = 100_000_000 // a znode that has more is damaged
+	encoderMaxIterations = 100_000_000 // a znode with a higher count is damaged
 )
 
 var keyFactories = map[string]func() hash.Hash{
@@ -208,7 +208,7 @@ func (e *PasswordEncoder) decodeAll(config map[string]string, failed func(key st
 	return plain
 }
 
-// readable decodes the passwords in the settings of the znode path, if they are this broker's.
+// readable decrypts the passwords in config, if path is the znode with this broker's own settings.
 func (s *Store) readable(path string, config map[string]string) map[string]string {
 	if path != s.ownSettings() {
 		return config
@@ -218,7 +218,7 @@ func (s *Store) readable(path string, config map[string]string) map[string]strin
 	})
 }
 
-// encrypted is the reverse of readable.
+// encrypted encrypts the passwords in config, if path is the znode with this broker's own settings.
 func (s *Store) encrypted(path string, config map[string]string) (map[string]string, error) {
 	e := &s.opts.Passwords
 	if e.IsPassword == nil || path != s.ownSettings() {

@@ -35,7 +35,7 @@ var basePaths = []string{
 	aclChangesPath, prefixedChangesPath, tokensPath, tokenChangesPath,
 }
 
-// defaultEntity is the name of the znode for the default of an entity type.
+// defaultEntity is the name of the znode that holds the defaults for an entity type.
 const defaultEntity = "<default>"
 
 // sanitize returns the name of the znode for a user name or client id.

@@ -17,15 +17,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// reader reads znodes and returns the records that bring an image in line with them.
+// reader reads znodes and returns the records that update an image to match them.
 type reader struct {
 	session   *session
 	image     *metadata.Image
 	isDeleted func(topic string) bool // reports whether a topic is being deleted
-	// giveID assigns an id to a topic that has none, as created by tools of Kafka 2.7 and older. It is nil except on the
-	// controller.
+	// giveID assigns an id to a topic without one. The tools of Kafka 2.7 and older create such topics. It is nil except
+	// on the controller.
 	giveID func(path string, node *topicNode, version int32, known *metadata.Topic) (protocol.UUID, error)
-	// prepare makes a topic ready for its first leaders. It is nil except on the controller.
+	// prepare creates a topic's "partitions" znode, which must exist before its first leaders are elected. It is nil
+	// except on the controller.
 	prepare func(path string) error
 	// unclear is called for each topic whose znodes cannot be parsed or prepared. The image keeps such a topic unchanged. If
 	// the function is nil, reading the topic fails instead.
@@ -37,7 +38,7 @@ type reader struct {
 // maxReads limits the number of concurrent znode reads.
 const maxReads = 128
 
-// parallel calls f for every number below n, many at a time.
+// parallel calls f(0) to f(n-1), with up to maxReads calls running concurrently.
 func parallel(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	places := make(chan struct{}, maxReads)
@@ -58,7 +59,7 @@ func parallel(n int, f func(i int) error) error {
 	return nil
 }
 
-// each calls f for every item, many at a time, and returns the records in the order of the items.
+// each calls f concurrently for the items, and returns the records in the order of the items.
 func each[T any](items []T, f func(T) ([]metadata.Record, error)) ([]metadata.Record, error) {
 	results := make([][]metadata.Record, len(items))
 	err := parallel(len(items), func(i int) (err error) {
@@ -71,7 +72,7 @@ func each[T any](items []T, f func(T) ([]metadata.Record, error)) ([]metadata.Re
 	return slices.Concat(results...), nil
 }
 
-// known reads all topics that the image has.
+// known rereads all topics that are already in the image.
 func (r *reader) known() ([]metadata.Record, error) {
 	var names []string
 	for t := range r.image.Topics() {
@@ -100,7 +101,7 @@ func inTurn(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, erro
 	return all, nil
 }
 
-// topics reads all topics that the image lacks, and finds those that are gone.
+// topics reads the topics that are not in the image yet, and removes those that no longer exist in ZooKeeper.
 func (r *reader) topics() ([]metadata.Record, error) {
 	names, err := r.session.children(topicsPath)
 	if err != nil {
@@ -114,7 +115,7 @@ func (r *reader) topics() ([]metadata.Record, error) {
 	return append(records, r.withoutOthers(names)...), nil
 }
 
-// goneTopics finds the topics of the image that ZooKeeper does not have any more.
+// goneTopics returns the records that remove the topics that are in the image but no longer in ZooKeeper.
 func (r *reader) goneTopics() ([]metadata.Record, error) {
 	if err := r.session.sync(topicsPath); err != nil {
 		return nil, err
@@ -232,7 +233,8 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	var data []byte
 	var stat *zk.Stat
 	err := r.session.read(func() (err error) {
-		data, stat, err = r.session.conn.Get(r.session.chroot + path) // only the controller writes it: no watch
+		// no watch is needed, because only the controller writes this znode
+		data, stat, err = r.session.conn.Get(r.session.chroot + path)
 		return err
 	})
 	if err == zk.ErrNoNode {
@@ -252,8 +254,7 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	return nil
 }
 
-// configs reads the settings of brokers, and quotas and credentials. Those of topics are read
-// with the topic.
+// configs reads broker settings, quotas and credentials. Topic settings are read together with their topic.
 func (r *reader) configs() ([]metadata.Record, error) {
 	gone := map[metadata.QuotaEntity]struct{}{} // entities that are in the image but have no znode
 	for e := range r.image.AllQuotas() {
@@ -395,7 +396,8 @@ func (r *reader) quotas(entity metadata.QuotaEntity, path string) ([]metadata.Re
 func (r *reader) acls() ([]metadata.Record, error) {
 	known := map[aclResource][]*metadata.ACL{}
 	for a := range r.image.ACLs() {
-		known[resourceOf(a)] = append(known[resourceOf(a)], a) // it may have no znode any more
+		// check this resource too, because its znode may have been deleted
+		known[resourceOf(a)] = append(known[resourceOf(a)], a)
 	}
 	for root, pattern := range map[string]acl.PatternType{aclPath: acl.Literal, prefixedACLPath: acl.Prefixed} {
 		types, err := r.session.children(root)
@@ -413,7 +415,7 @@ func (r *reader) acls() ([]metadata.Record, error) {
 			}
 			for _, name := range names {
 				if resource := (aclResource{resourceType, pattern, name}); known[resource] == nil {
-					known[resource] = nil // it is new
+					known[resource] = nil // this resource has no ACLs in the image yet
 				}
 			}
 		}
@@ -434,7 +436,8 @@ func (r *reader) resourceACLs(resource aclResource) ([]metadata.Record, error) {
 	return r.changedACLs(resource, known)
 }
 
-// changedACLs reads the ACLs of a resource and compares them with known, the resource's ACLs in the image.
+// changedACLs reads the ACLs of a resource and compares them with the second argument, which holds the resource's ACLs in
+// the image.
 func (r *reader) changedACLs(resource aclResource, known []*metadata.ACL) ([]metadata.Record, error) {
 	data, _, err := r.session.get(resource.path())
 	if err != nil {
@@ -469,7 +472,7 @@ func (r *reader) tokens() ([]metadata.Record, error) {
 		return nil, err
 	}
 	for t := range r.image.DelegationTokens() {
-		ids = append(ids, t.ID) // it may have no znode any more
+		ids = append(ids, t.ID) // check this token too, because its znode may have been deleted
 	}
 	slices.Sort(ids)
 	return each(slices.Compact(ids), r.token)

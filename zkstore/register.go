@@ -32,7 +32,7 @@ func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistratio
 	return epoch, err
 }
 
-// register writes the broker's znode and lets the controller know of it. With mu held.
+// register writes the broker's znode and adds the broker to the image. The caller must hold mu.
 func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	created, err := s.createBroker(ctx, r)
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// HandleRequest answers what brokers of a cluster on ZooKeeper send each other: LeaderAndIsr, StopReplica and
-// UpdateMetadata come from the controller, the others go to it.
+// HandleRequest handles the requests between brokers of a ZooKeeper-based cluster. LeaderAndIsr, StopReplica and
+// UpdateMetadata come from the controller. ControlledShutdown, AlterPartition and AllocateProducerIds are sent to the
+// controller.
 func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response {
 	switch r := r.(type) {
 	case *kmsg.LeaderAndISRRequest:
@@ -158,7 +159,7 @@ func (s *Store) obey(controller, controllerEpoch int32, brokerEpoch int64, isKRa
 	return protocol.None
 }
 
-// leaderAndISR makes replicas of this broker lead or follow, as the controller says.
+// leaderAndISR handles a LeaderAndIsr request: it makes this broker's replicas leaders or followers.
 func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.LeaderAndISRResponse)
 	topics := r.TopicStates
@@ -213,7 +214,8 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	return resp
 }
 
-// follower carries out commands, unless the whole request is refused, and returns the error code for each.
+// follower executes the controller's commands and returns an error code for each. If the first argument is an error, the
+// whole request was refused: no command is executed, and each gets that code.
 func (s *Store) follower(refused protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
 	codes := make([]protocol.ErrorCode, len(commands))
 	var kept []metadata.ReplicaCommand
@@ -223,7 +225,7 @@ func (s *Store) follower(refused protocol.ErrorCode, commands []metadata.Replica
 		case refused != protocol.None:
 			codes[i] = refused
 		case s.carryOut == nil:
-			codes[i] = protocol.ErrStaleBrokerEpoch // the broker is not up
+			codes[i] = protocol.ErrStaleBrokerEpoch // the broker has not finished starting
 		case c.State != nil && !c.State.HasReplica(s.opts.NodeID):
 			codes[i] = protocol.ErrUnknownTopicOrPartition
 		default:
@@ -253,8 +255,9 @@ func brokerEpochOf(has bool, epoch int64) int64 {
 	return epoch
 }
 
-// stateOf makes a state from a controller or from ZooKeeper satisfy the invariants of [metadata.Partition]. At the end of
-// a reassignment, or if the assignment was written by hand, the ISR can have members that are no longer replicas.
+// stateOf adjusts a partition state from a controller or from ZooKeeper so that it satisfies the invariants of
+// [metadata.Partition]. At the end of a reassignment, or if the assignment was written by hand, the ISR can have members
+// that are no longer replicas.
 func stateOf(p *metadata.Partition) *metadata.Partition {
 	p.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return !p.HasReplica(id) })
 	if p.Leader != metadata.NoLeader && !p.InISR(p.Leader) {
@@ -334,7 +337,7 @@ const (
 func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.UpdateMetadataResponse)
 	topics := r.TopicStates
-	if r.Version < 5 { // partitions come one by one, in any order
+	if r.Version < 5 { // these versions list partitions individually, in any order
 		places := map[string]int{}
 		for _, p := range r.PartitionStates {
 			i, ok := places[p.Topic]
@@ -360,7 +363,8 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 }
 
 func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, topics []kmsg.UpdateMetadataRequestTopicState) error {
-	// The request may list a topic twice: as deleted, and as created again. In that case only the new topic counts.
+	// The request may list a topic twice: as deleted, and as created again. In that case the deletion is ignored and only
+	// the new topic is applied.
 	there := map[string]bool{}
 	for i := range topics {
 		there[topics[i].Topic] = there[topics[i].Topic] || !isDeletion(&topics[i])
@@ -440,7 +444,8 @@ func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.
 		return draft.Apply(&metadata.RemoveTopicRecord{ID: known.ID})
 	}
 	slices.SortFunc(t.PartitionStates, func(a, b kmsg.UpdateMetadataRequestTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-	// A topic may be given an id later, and ZooKeeper may have one that the controller does not use.
+	// A different id does not always mean a different topic: a topic may get its id later, and ZooKeeper may hold an id
+	// that the controller does not use.
 	isSame := known != nil && (known.ID == id || metadata.IsIDOfName(id) || metadata.IsIDOfName(known.ID))
 	count := 0
 	if isSame {

@@ -28,7 +28,7 @@ const (
 var errSessionEnded = errors.New("the ZooKeeper session has ended")
 
 // session is one ZooKeeper session. When a session expires, the client library would begin a new one by itself, and send
-// writes there that were meant for the old one. Here the connection is closed instead.
+// writes there that were meant for the old one. This type prevents that by refusing to reconnect.
 type session struct {
 	conn   *zk.Conn
 	chroot string
@@ -42,10 +42,10 @@ type session struct {
 
 	mu      sync.Mutex
 	changed map[string]struct{} // paths whose watch has fired
-	wake    chan struct{}       // has one element while changed is not empty
+	wake    chan struct{}       // holds one token while the map above is not empty
 }
 
-// splitConnect takes zookeeper.connect apart: servers, and the path that all znodes are below.
+// splitConnect splits zookeeper.connect into the servers and the chroot, the path under which all znodes are stored.
 func splitConnect(connect string) (servers []string, chroot string) {
 	if i := strings.IndexByte(connect, '/'); i >= 0 {
 		connect, chroot = connect[:i], strings.TrimSuffix(connect[i:], "/")
@@ -61,7 +61,7 @@ func splitConnect(connect string) (servers []string, chroot string) {
 	return servers, chroot
 }
 
-// connect begins a session. It returns when the session is there, or when ctx ends.
+// connect starts a session. It returns when the session is established, or when ctx ends.
 func connect(ctx context.Context, opts *Options) (*session, error) {
 	servers, chroot := splitConnect(opts.Connect)
 	if len(servers) == 0 {
@@ -140,14 +140,14 @@ func (s *session) end() {
 	s.endOnce.Do(func() { close(s.ended) })
 }
 
-// close ends the session at the server, so that its ephemeral znodes go at once.
+// close ends the session at the server, so that its ephemeral znodes are deleted immediately.
 func (s *session) close() {
 	s.conn.Close()
 	s.end()
 }
 
-// noteChange is called by the client library in the order in which the server answered. It must
-// not block.
+// noteChange records that a path has changed and must be reread. The client library calls it when a watch fires, in the
+// order of the server's messages, so it must not block.
 func (s *session) noteChange(path string) {
 	s.mu.Lock()
 	s.changed[strings.TrimPrefix(path, s.chroot)] = struct{}{}
@@ -164,7 +164,7 @@ func (s *session) takeChanges() map[string]struct{} {
 	return changed
 }
 
-// returnChanges puts paths back, to be taken again after a pause, because their changes could not be handled.
+// returnChanges requeues paths whose changes could not be handled, and triggers a retry after the given pause.
 func (s *session) returnChanges(paths map[string]struct{}, pause time.Duration) {
 	s.mu.Lock()
 	maps.Copy(s.changed, paths)
@@ -179,7 +179,7 @@ func (s *session) wakeUp() {
 	}
 }
 
-// read repeats a read while the connection is lost, until the session ends.
+// read calls f, and retries it for as long as the connection is lost, until the session ends.
 func (s *session) read(f func() error) error {
 	for {
 		err := f()
@@ -251,8 +251,8 @@ func (s *session) children(path string) (names []string, err error) {
 	return names, err
 }
 
-// multi carries out all operations or none. Paths are without the chroot. After errUnknown
-// the operations may have been carried out.
+// multi executes the operations atomically. Their paths must not include the chroot. If the error is errUnknown, the
+// operations may or may not have been executed.
 func (s *session) multi(operations ...any) ([]zk.MultiResponse, error) {
 	if s.dead.Load() {
 		return nil, errSessionEnded
@@ -280,7 +280,7 @@ func (s *session) multi(operations ...any) ([]zk.MultiResponse, error) {
 // lost before the answer.
 var errUnknown = errors.New("the connection to ZooKeeper was lost during a write")
 
-// ensure creates znodes, and those above them, that do not exist.
+// ensure creates the given znodes and their parents, if they do not exist.
 func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) error {
 	var all []string // parents first
 	for _, path := range paths {
@@ -309,7 +309,7 @@ func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) err
 		switch {
 		case err == nil:
 			return nil
-		// check again
+		// Another client created one of the znodes, or the connection was lost. Check again which are missing.
 		case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrNoServer):
 		default:
 			return fmt.Errorf("create %s in ZooKeeper: %w", missing[0], err)
@@ -343,7 +343,7 @@ func (s *session) missing(paths []string) (missing []string, err error) {
 	return missing, nil
 }
 
-// clientLogger passes what the client library says to our log.
+// clientLogger forwards the client library's log messages to slog, at debug level.
 type clientLogger struct{ logger *slog.Logger }
 
 func (l clientLogger) Printf(format string, args ...any) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// A broker that was killed stays registered until its session expires, and could not register again before that. So the
-// id of the session is kept in a file. The next process locks the same data directories, so it knows that the earlier one
-// has ended, and removes its znodes at once.
+// A broker that was killed stays registered until its session expires, and could not register again before that. To avoid
+// that wait, the session id is saved in a file. The next process holds the lock on the same data directories, which proves
+// that the earlier process has ended. It can therefore remove the old session's znodes immediately.
 
 // readSessionFile returns the id of the session that an earlier process had, 0 if none is known.
 func readSessionFile(path string) int64 {

@@ -44,14 +44,14 @@ type Options struct {
 	RebalanceInterval   time.Duration
 	ImbalancePercentage int
 	NoRebalance         bool
-	NoTopicDeletion     bool            // delete.topic.enable=false: a controller does not delete what tools mark
+	NoTopicDeletion     bool            // delete.topic.enable=false: the controller ignores deletions that tools request
 	Passwords           PasswordEncoder // encrypts this broker's own passwords
 	// Dial connects to the inter-broker listener of another broker. If it is nil, the store contacts no other broker.
 	Dial   func(ctx context.Context, broker *metadata.Broker) (Conn, error)
 	Logger *slog.Logger // nil discards the output
 }
 
-// Conn carries requests to another broker, in the highest version that both serve.
+// Conn carries requests to another broker, in the highest version that both support.
 type Conn interface {
 	Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error)
 	Close() error
@@ -71,9 +71,10 @@ type Store struct {
 
 	// leads is true while this broker is the controller. Written with mu held.
 	leads atomic.Bool
-	// current is the same as session, for goroutines that do not wait for mu.
+	// current holds the same value as the session field, for goroutines that must not wait for mu.
 	current atomic.Pointer[session]
-	// replaced is true from the end of a session until the controller has sent this broker's current leaderships.
+	// replaced is true while other brokers may have taken over this broker's partitions: from the end of a session until
+	// the controller has sent this broker's current leaderships.
 	replaced atomic.Bool
 	// toldDirs, toldReplicas and toldRecoveries record what has been reported to the controller: the number of failed
 	// directories, the replicas that failed individually, and the number of replicas that returned to service.
@@ -91,11 +92,13 @@ type Store struct {
 	controller   *controller.Controller
 	epochVersion int32 // of the znode /controller_epoch: every write checks it
 	registration *metadata.BrokerRegistration
-	brokerEpoch  int64                                                    // of this broker's registration
-	lastSession  int64                                                    // the id of the session before this one, 0 if none is known
-	registered   int64                                                    // the highest epoch of a broker
-	carryOut     func(*metadata.Image, []metadata.ReplicaCommand) []error // nil before Direct
-	directors    map[int32]*director                                      // of the other brokers, while this one is the controller
+	brokerEpoch  int64 // of this broker's registration
+	lastSession  int64 // the id of the session before this one, 0 if none is known
+	registered   int64 // the highest broker epoch seen so far
+	// executes replica commands; nil until Direct is called
+	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
+	// one for each other broker, while this broker is the controller
+	directors map[int32]*director
 	// progress is closed and replaced when a broker acknowledges an image.
 	progress chan struct{}
 	// inOrder is true once this controller has completed what the previous one left unfinished.
@@ -186,7 +189,7 @@ func (s *Store) aclFor(path string) []zk.ACL {
 }
 
 // beginSession connects, finds out which broker is the controller or becomes it, registers the broker again if it was
-// registered, and brings the image in line with ZooKeeper.
+// registered, and updates the image from ZooKeeper.
 func (s *Store) beginSession(ctx context.Context) error {
 	connecting, cancel := context.WithTimeout(ctx, s.opts.ConnectTimeout)
 	defer cancel()
@@ -244,8 +247,8 @@ func (s *Store) reader() *reader {
 	if s.leads.Load() {
 		s.takeCare(r)
 	}
-	// Before registration an unreadable topic must be an error. If it were skipped, the broker would treat its logs as
-	// strays.
+	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the
+	// topic's logs belong to no topic, and set them aside.
 	if s.registration != nil {
 		r.unclear = func(err error) { s.logger.Error("A topic is not taken up until somebody mends it", "err", err) }
 	}
@@ -258,7 +261,8 @@ func (s *Store) takeCare(r *reader) {
 	r.prepare = func(path string) error { return s.session.ensure(s.aclFor, path+"/partitions") }
 }
 
-// giveID writes an id into the znode of a topic that has none: the one that the topic had, or a new one.
+// giveID writes an id into the znode of a topic that has none. It uses the topic's id in the image if there is one, and
+// otherwise a new id.
 func (s *Store) giveID(path string, node *topicNode, version int32, known *metadata.Topic) (id protocol.UUID, err error) {
 	if known != nil {
 		id = known.GivenID()
@@ -285,7 +289,7 @@ func (s *Store) giveID(path string, node *topicNode, version int32, known *metad
 	return id, err
 }
 
-// clusterID reads the cluster's id, or gives the cluster one.
+// clusterID reads the cluster id from ZooKeeper, and creates it if there is none.
 func (s *Store) clusterID() (string, error) {
 	for {
 		data, _, err := s.session.get(clusterIDPath)
@@ -343,9 +347,9 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 			}
 		}
 	} else {
-		// Another controller commands this broker. If that controller is gone before it has stopped a replica that was
-		// moved away, the next one does not know of the replica, which would go on leading. So such replicas are stopped
-		// here, and their logs kept.
+		// Another broker is the controller and sends the commands. But if that controller fails before it has stopped a
+		// replica that was moved away, the next controller does not know about the replica, which would remain a leader.
+		// So stop such replicas here, and keep their logs.
 		commands = slices.DeleteFunc(commands, func(c metadata.ReplicaCommand) bool { return c.State != nil || c.TopicDeleted })
 		for i := range commands {
 			commands[i].Delete = false
@@ -369,8 +373,8 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 // caught up only when its image version has reached its epoch.
 func (s *Store) nextVersion() int64 { return max(s.Image().Version()+1, s.registered) }
 
-// change decides on the newest image, writes the result to ZooKeeper and publishes it. If ZooKeeper has changed since the
-// image was made, it reads the change and decides again. With mu held.
+// change makes a decision based on the newest image, writes the result to ZooKeeper and publishes it. If ZooKeeper has
+// changed since the image was built, it reads the change and decides again. The caller must hold mu.
 func (s *Store) change(decide decision) error {
 	for range 5 {
 		image := s.Image()
@@ -428,7 +432,7 @@ func (s *Store) change(decide decision) error {
 	return protocol.ErrRequestTimedOut
 }
 
-// reload brings the image in line with ZooKeeper. With mu held.
+// reload updates the image from ZooKeeper. The caller must hold mu.
 func (s *Store) reload() error {
 	r := s.reader()
 	if !s.leads.Load() {
@@ -449,8 +453,8 @@ func (s *Store) reload() error {
 	return s.apply(append(records, changed...))
 }
 
-// isLastSession reports whether a znode was left by the session before this one. The process that had that session is
-// gone, or is this one.
+// isLastSession reports whether a znode is an ephemeral znode of the previous session. That session belonged either to
+// this process or to one that has ended, so the znode can safely be removed.
 func (s *Store) isLastSession(stat *zk.Stat) bool {
 	return stat != nil && stat.EphemeralOwner != 0 && stat.EphemeralOwner == s.lastSession
 }
@@ -478,7 +482,7 @@ func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []erro
 	}
 }
 
-// decision returns the records of a change.
+// decision computes the records for a metadata change, based on the image m.
 type decision func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
 
 // run carries out a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
@@ -487,7 +491,7 @@ func (s *Store) run(ctx context.Context, decide decision) error {
 }
 
 // runAndTell is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
-// the other brokers serve them.
+// the other brokers have acknowledged them.
 func (s *Store) runAndTell(ctx context.Context, decide decision) error {
 	err := s.run(ctx, decide)
 	if err == nil {
@@ -506,10 +510,10 @@ func (s *Store) byController(decide decision) decision {
 	}
 }
 
-// changeAsController is change for decisions of the controller. With mu held.
+// changeAsController is like Store.change, but fails unless this broker is the controller. The caller must hold mu.
 func (s *Store) changeAsController(decide decision) error { return s.change(s.byController(decide)) }
 
-// runAnywhere is run for changes that every broker may write to ZooKeeper itself.
+// runAnywhere is like Store.run, but for changes that any broker may write to ZooKeeper itself.
 func (s *Store) runAnywhere(ctx context.Context, decide decision) error {
 	return s.locked(ctx, func() error { return s.change(decide) })
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// A ZooKeeper server refuses requests of more than 1 MiB.
+// These limits keep each ZooKeeper transaction below 1 MiB, the largest request that a server accepts.
 const (
 	maxOperations = 500
 	maxBatchBytes = 512 << 10
 )
 
-// transaction collects the operations that bring ZooKeeper in line with a new image.
+// transaction collects the operations that update ZooKeeper to match a new image.
 type transaction struct {
 	store      *Store
 	operations []any
@@ -41,8 +41,9 @@ type staleError struct{ records []metadata.Record }
 func (e *staleError) Error() string { return "ZooKeeper has changed meanwhile" }
 
 // put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
-// the znode. It first calls read to reread the znode. If the znode differs from the image, the decision was based on stale
-// data, and the transaction fails with a staleError so that the decision is made again.
+// the znode. It first rereads the znode, using the function passed as the last argument. If the znode differs from the
+// image, the decision was based on stale data, and the transaction fails with a staleError so that the decision is made
+// again.
 func (t *transaction) put(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
 	_, stat, err := t.store.session.get(path)
 	if err == nil {
@@ -65,7 +66,7 @@ func (t *transaction) put(path string, data []byte, read func(*reader) ([]metada
 	}
 }
 
-// notifyChange adds a sequential znode that tells other brokers of a change.
+// notifyChange adds a sequential znode that notifies other brokers of a change.
 func (t *transaction) notifyChange(path string, data []byte) {
 	t.notify = append(t.notify, &zk.CreateRequest{Path: path, Data: data, Acl: t.store.aclFor(path), Flags: zk.FlagSequence})
 }
@@ -225,7 +226,7 @@ func (t *transaction) mayRemove(path string) bool {
 	return err == nil && len(children) == 0
 }
 
-// quotaText is a quota as Kafka's tools write it: rates in bytes and connections are whole numbers.
+// quotaText formats a quota as Kafka's tools do: byte rates and connection rates are whole numbers.
 func quotaText(key string, value float64) string {
 	switch key {
 	case "producer_byte_rate", "consumer_byte_rate", "connection_creation_rate":
@@ -241,7 +242,7 @@ func quotaText(key string, value float64) string {
 	return text
 }
 
-// acls writes the ACLs of every resource that has a changed one.
+// acls rewrites the znode of every resource whose ACLs have changed.
 func (t *transaction) acls(delta *metadata.Delta) {
 	changed := map[aclResource]*aclNode{}
 	for _, a := range slices.Concat(delta.ACLsAdded, delta.ACLsRemoved) {
