@@ -313,7 +313,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 		return 0, err
 	}
 	if r.note != nil {
-		// recovery skips the batches that the progress note covers, so it would miss their epochs
+		// Recovery skips the batches that the progress note covers, so it would miss their epochs.
 		r.epochs.replace(r.note.epochs, r.note.logEndOffset)
 	}
 	end := max(r.logStart, 0)

@@ -25,7 +25,7 @@ import (
 type ManagerOptions struct {
 	Dirs   []string // log.dirs; at least one
 	Config *Config  // settings for topics without overrides; DefaultConfig()
-	// returns a topic's settings; if the function or its result is nil, Config is used
+	// ConfigOf returns the settings of a topic. If ConfigOf is nil or returns nil, Config is used.
 	ConfigOf      func(topic string) *Config
 	ClusterID     string               // checked against meta.properties and written to it; "" uses the stored id or a new one
 	NodeID        int32                // treated like ClusterID; negative uses the stored id or 0
@@ -44,9 +44,10 @@ type ManagerOptions struct {
 	WatermarkInterval       time.Duration // replica.high.watermark.checkpoint.interval.ms; 5 s
 	ProgressInterval        time.Duration // how often progress notes are written, see progressFile; 1 s
 	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms; 10 min
-	// limit on open segments across all logs; half the descriptor limit, at most 8192
+	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
 	MaxOpenSegments int
-	// limit on producers across all logs; as many as fit in an eighth of the memory limit, at most 4 million
+	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in an eighth of the
+	// memory limit, at most 4 million.
 	MaxProducers    int
 	journalFileSize int64                                 // for tests
 	NoBackground    bool                                  // tests call the Run… methods themselves

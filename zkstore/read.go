@@ -233,7 +233,7 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	var data []byte
 	var stat *zk.Stat
 	err := r.session.read(func() (err error) {
-		// no watch is needed, because only the controller writes this znode
+		// No watch is needed, because only the controller writes this znode.
 		data, stat, err = r.session.conn.Get(r.session.chroot + path)
 		return err
 	})
@@ -396,7 +396,7 @@ func (r *reader) quotas(entity metadata.QuotaEntity, path string) ([]metadata.Re
 func (r *reader) acls() ([]metadata.Record, error) {
 	known := map[aclResource][]*metadata.ACL{}
 	for a := range r.image.ACLs() {
-		// check this resource too, because its znode may have been deleted
+		// Check this resource too, because its znode may have been deleted.
 		known[resourceOf(a)] = append(known[resourceOf(a)], a)
 	}
 	for root, pattern := range map[string]acl.PatternType{aclPath: acl.Literal, prefixedACLPath: acl.Prefixed} {

@@ -95,9 +95,9 @@ type Store struct {
 	brokerEpoch  int64 // of this broker's registration
 	lastSession  int64 // the id of the session before this one, 0 if none is known
 	registered   int64 // the highest broker epoch seen so far
-	// executes replica commands; nil until Direct is called
+	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
 	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
-	// one for each other broker, while this broker is the controller
+	// directors has an entry for each other broker, while this broker is the controller.
 	directors map[int32]*director
 	// progress is closed and replaced when a broker acknowledges an image.
 	progress chan struct{}

@@ -249,7 +249,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	s.leaving = h.Leaving
 	result.OthersLeave = h.Leaving && c.othersLeave(m, b.ID)
 	recovered := s.noteFailed(h.FailedReplicas)
-	// epochs imported from Apache Kafka can exceed the image version
+	// Broker epochs imported from Apache Kafka can exceed the image version.
 	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version())
 	var records []metadata.Record
 	switch {

@@ -24,8 +24,7 @@ type replica struct {
 	// voters are the controllers according to the newest voters record. The slice is nil if the quorum is static.
 	voters []kraftlog.Voter
 
-	// The slice held contains the batches that are not yet known to be committed, in order. A new controller may replace
-	// them.
+	// held contains the batches that are not yet known to be committed, in order. A new controller may replace them.
 	held []heldBatch
 	// start is the position of the first of those batches.
 	start position
