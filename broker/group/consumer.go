@@ -59,21 +59,22 @@ type consumerGroup struct {
 
 	assignors []string // the assignors that members may choose, see Config.ConsumerAssignors
 
-	reassignedMs int64 // when the epoch began, as far as this coordinator knows
+	reassignedMs int64 // when the current group epoch began, as far as this coordinator knows
 
-	left map[string]struct{} // ids of members that have left, maxLeft at most; not stored
+	left map[string]struct{} // the ids of members that have left, at most maxLeft; not persisted
 
-	// unused are the keys of records that Apache Kafka has written for the group, and that are removed with it. Apache Kafka would
-	// load them as a consumer group, and then fail at the records of a later share or streams group with the same id.
+	// unused holds the keys of records that Apache Kafka has written for the group and that this broker does not use. They
+	// are deleted together with the group. If they remained, Apache Kafka would load them as a consumer group, and then fail
+	// on the records of a later share or streams group with the same id.
 	unused []string
 }
 
 const (
 	maxLeft        = 100
-	maxLeftIDBytes = 64 // clients take a UUID; longer ones are not worth the memory
+	maxLeftIDBytes = 64 // clients use a UUID as member id; longer ids are not worth the memory
 )
 
-// noteLeft remembers that a member has left by itself. See rejoinsInPart.
+// noteLeft remembers that a member has left the group voluntarily. See rejoinsInPart.
 func (cg *consumerGroup) noteLeft(id string) {
 	if len(id) > maxLeftIDBytes {
 		return
@@ -91,13 +92,13 @@ func (cg *consumerGroup) noteLeft(id string) {
 type consumerMember struct {
 	assignee[topicPartition, partitionSet]
 
-	names          []string // subscribed by name, sorted
+	names          []string // the topics that the member subscribes to by name, sorted
 	pattern        string
-	regexp         *pattern.Pattern // pattern, compiled
+	regexp         *pattern.Pattern // the compiled form of the field pattern
 	matched        []string         // topics that the pattern matches, sorted
 	matchedVersion int64            // Topics.Version at the time when matched was computed
 	assignor       string
-	leaving        bool // is about to be removed
+	leaving        bool // the member is about to be removed
 }
 
 func newConsumerMember(id string) *consumerMember {
@@ -112,7 +113,7 @@ func newConsumerGroup(cfg *Config) *consumerGroup {
 	return cg
 }
 
-// subscribed lists the topics that a member wants, sorted.
+// subscribed returns the topics that the member subscribes to, by name or by pattern, sorted.
 func (m *consumerMember) subscribed() []string {
 	if len(m.matched) == 0 {
 		return m.names
@@ -122,7 +123,7 @@ func (m *consumerMember) subscribed() []string {
 	return slices.Compact(all)
 }
 
-// wantsTarget reports whether the member is subscribed to all topics in its target.
+// wantsTarget reports whether the member is subscribed to all topics in its target assignment.
 func (m *consumerMember) wantsTarget(topics Topics) bool {
 	wanted := m.subscribed()
 	for p := range m.target {
@@ -162,10 +163,11 @@ func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
 	m.matched = sortedKeys(known)
 }
 
-// patternTopics holds the topics that each pattern matches. Matching can be slow, so the shell does it before it locks the
-// core (see matchTopics). If the shell has not, the matching method tries all topic names itself.
+// patternTopics holds the topics that each pattern matches. Matching can be slow, so the shell (the code around the pure
+// [core]) does it before it locks the core; see matchTopics. If the shell has not done so, the method patternTopics.matching
+// tests all topic names itself.
 type patternTopics struct {
-	version int64 // of Topics when the patterns were matched
+	version int64 // Topics.Version at the time when the patterns were matched
 	found   map[string]patternMatch
 	names   func() []string // nil if the shell has matched the patterns
 }
@@ -177,8 +179,8 @@ func newPatternTopics(topics Topics) *patternTopics {
 	return &patternTopics{version: topics.Version(), names: sync.OnceValue(topics.Names), found: map[string]patternMatch{}}
 }
 
-// matching returns the topics that a pattern matches. ok is false if the shell has not matched this pattern, because
-// another member has sent it at the same time. It is then matched for the next heartbeat.
+// matching returns the topics that a pattern matches. ok is false if the shell has not matched this pattern, which happens
+// when another member introduced the pattern concurrently. The pattern is then matched for the next heartbeat.
 func (t *patternTopics) matching(text string, p *pattern.Pattern) (found patternMatch, ok bool) {
 	found, ok = t.found[text]
 	if !ok && t.names != nil {
@@ -189,9 +191,9 @@ func (t *patternTopics) matching(text string, p *pattern.Pattern) (found pattern
 	return found, ok
 }
 
-// lookUpTopics finds the subscribed topics and reports whether one was created, deleted or has more partitions. The
-// patterns of all members are matched with the topics that the sender of this heartbeat may see, as on Apache Kafka:
-// otherwise a new topic would be assigned to this member alone.
+// lookUpTopics finds the subscribed topics and reports whether one of them was created, was deleted or has gained
+// partitions. As in Apache Kafka, the patterns of all members, not only the sender's, are matched against the topics that
+// the sender of this heartbeat may see. Otherwise a new topic would be assigned to the sender alone.
 func (cg *consumerGroup) lookUpTopics(topics Topics) (changed bool) {
 	now, patterns, complete := map[string]subscribedTopic{}, newPatternTopics(topics), true
 	for _, m := range cg.members {
@@ -233,8 +235,8 @@ func (cg *consumerGroup) assign() {
 	}
 }
 
-// assignor returns the assignor that most members ask for. In a tie the one that comes first in the configuration
-// wins; the very first is also the default.
+// assignor returns the assignor that most members request. In a tie, the one that comes first in the configuration wins. If
+// no member requests one, the first configured assignor is used.
 func (cg *consumerGroup) assignor() string {
 	votes := map[string]int{}
 	for _, m := range cg.members {

@@ -16,7 +16,7 @@ const (
 
 // consumerSubscription is the input of the assignors for one member: the topics that it subscribes to and that exist.
 type consumerSubscription struct {
-	member *assignee[topicPartition, partitionSet] // whose target is computed
+	member *assignee[topicPartition, partitionSet] // the member whose target assignment is computed
 	topics []subscribedTopic
 }
 
@@ -45,8 +45,8 @@ func assignRanges(subscriptions []consumerSubscription) {
 	}
 }
 
-// assignUniformly gives all members as equal a number of partitions as their subscriptions allow,
-// and leaves as many partitions as it can where they are.
+// assignUniformly spreads the partitions over the members as evenly as their subscriptions allow, and leaves as many
+// partitions as it can with their current owners.
 func assignUniformly(subscriptions []consumerSubscription) {
 	var topics []topicOwners
 	index := map[subscribedTopic]int{}
@@ -122,7 +122,8 @@ func assignUniformly(subscriptions []consumerSubscription) {
 	}
 }
 
-// topicOwners has the subscribers of a topic and the owners of its partitions. Both are indexes of subscriptions.
+// topicOwners holds the subscribers of a topic and the owners of its partitions. Both are identified by their index in the
+// slice of subscriptions.
 type topicOwners struct {
 	topic       subscribedTopic
 	subscribers []int // ascending
@@ -131,7 +132,7 @@ type topicOwners struct {
 
 // leastLoaded is a heap of subscribers, ordered by their number of partitions and then by index.
 type leastLoaded struct {
-	load     []int // of all subscribers, by index
+	load     []int // the number of partitions of each member, by subscription index
 	heap     []int // subscribers of one topic
 	position map[int]int
 }

@@ -72,7 +72,8 @@ func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, assignors [
 	case req.MemberEpoch > 0 && req.MemberID == "":
 		return invalid("MemberId can't be empty.")
 	case req.ServerAssignor != nil && !slices.Contains(assignors, *req.ServerAssignor):
-		supported := slices.SortedFunc(slices.Values(assignors), func(a, b string) int { return strings.Compare(b, a) }) // as Apache Kafka: uniform first
+		// In Apache Kafka's order: uniform first.
+		supported := slices.SortedFunc(slices.Values(assignors), func(a, b string) int { return strings.Compare(b, a) })
 		return protocol.Errorf(protocol.ErrUnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *req.ServerAssignor, strings.Join(supported, ", "))
 	}
 	return nil
@@ -244,7 +245,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		return nil, nil, protocol.Errorf(protocol.ErrGroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.cfg.ConsumerMaxSize)
 	}
 	changed := groupChanged
-	if replaced != nil { // the new member takes over the target of the old one, so the others keep theirs
+	if replaced != nil { // the new member takes over the old one's target, so the other members' targets do not change
 		records = append(records, g.takePlace(m, replaced)...)
 		m.match(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
 		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.wantsTarget(e.topics) {
@@ -259,9 +260,9 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	return resp, append(records, more...), nil
 }
 
-// staticGraceMs is the session time that a static member must have left to keep its instance id when a new member
-// asks for it. A member that has missed two heartbeats counts as dead and loses the id. Apache Kafka refuses the new
-// member until the session ends, and the Java client stops polling during that time.
+// staticGraceMs returns how much of its session a static member must have left in order to keep its instance id when a new
+// member joins with the same id. The effect is that a member that has missed two heartbeats is treated as dead and loses the
+// id. Apache Kafka refuses the new member until the session ends, and the Java client stops polling during that time.
 func (c *core) staticGraceMs(g *group) int64 {
 	s := c.cfg.settings(g.id)
 	return max(0, (s.ConsumerSessionTimeout - 2*s.ConsumerHeartbeatInterval).Milliseconds())
@@ -336,8 +337,8 @@ func (c *core) heartbeatIntervalMs(g *group, m *consumerMember) int64 {
 	return interval
 }
 
-// reassign computes new targets, begins the next epoch of the group and returns the records to write. With
-// onlyIfMoved it begins no epoch if all targets stay the same.
+// reassign computes new target assignments, increments the group epoch and returns the records to write. If onlyIfMoved is
+// true and no target has changed, the epoch stays the same.
 func (c *core) reassign(g *group, onlyIfMoved bool) []record {
 	cg := g.consumer
 	var records []record
@@ -353,8 +354,8 @@ func (c *core) reassign(g *group, onlyIfMoved bool) []record {
 	return append(records, g.consumerGroupRecords()...)
 }
 
-// consumerLeave removes a member that leaves. A static member that will be back (epoch -2) keeps its place and its
-// partitions.
+// consumerLeave removes a member that leaves. A static member that leaves temporarily (epoch -2) stays in the group and
+// keeps its partitions.
 func (c *core) consumerLeave(g *group, m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, []record, error) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = req.Version
@@ -382,7 +383,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 		records = append(records, c.reassign(g, false)...)
 	case len(g.consumer.members) == 0: // just loaded; the newest record's timestamp marks when the group became empty
 		records = append(records, g.consumerGroupRecords()...)
-	} // else the next heartbeat finds the topics
+	} // otherwise the group was just loaded, and the next heartbeat looks up the topics and reassigns
 	g.showConsumers()
 	if g.state == stateEmpty {
 		g.stateTimestampMs = c.now.wallMs
@@ -406,13 +407,14 @@ func (c *core) extendConsumerSession(g *group, m *consumerMember) {
 	m.deadlineMs = c.now.monotonicMs + timeoutMs
 }
 
-// showConsumers updates the fields of the group that requests about offsets use: state and subscribed.
+// showConsumers recomputes g.state and g.subscribed from the members of the consumer group. Requests about offsets read
+// these fields.
 func (g *group) showConsumers() {
 	g.state, g.subscribed, g.subscribedKnown = stateEmpty, nil, true
 	for _, m := range g.consumer.members {
 		g.state = stateStable
 		g.subscribed = append(g.subscribed, m.subscribed()...)
-		if m.regexp != nil && m.matchedVersion < 0 { // after a load, until a member sends a heartbeat
+		if m.regexp != nil && m.matchedVersion < 0 { // the pattern has not been matched since the group was loaded
 			g.subscribedKnown = false
 		}
 	}

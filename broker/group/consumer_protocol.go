@@ -46,7 +46,8 @@ func parseSubscription(metadata []byte) (memberSubscription, error) {
 	return s, r.Err()
 }
 
-// parseAssignment reads what a consumer's leader assigns to a member. Only custom assignors add user data.
+// parseAssignment decodes the assignment that the leader of a classic consumer group has computed for a member. Only custom
+// assignors add user data.
 func parseAssignment(b []byte) (partitions []partitionKey, userData []byte, err error) {
 	if len(b) == 0 {
 		return nil, nil, nil

@@ -10,7 +10,7 @@ import (
 // Versions of record keys of consumer groups (KIP-848).
 const (
 	keyConsumerGroup          int16 = 3
-	keyConsumerTopics         int16 = 4 // of Kafka 4.0; only ever deleted
+	keyConsumerTopics         int16 = 4 // written by Kafka 4.0; this broker only deletes such records
 	keyConsumerMember         int16 = 5
 	keyConsumerTargetEpoch    int16 = 6
 	keyConsumerTargetOfMember int16 = 7
@@ -119,8 +119,8 @@ func readPartitions(r *protocol.Reader) partitionSet {
 	return readPartitionsSince(r, nil, 0)
 }
 
-// readPartitionsSince is like readPartitions, but also stores in the map since the epoch in which each partition was
-// assigned. If the record has no such epoch, it stores the value of the parameter unknown.
+// readPartitionsSince is like readPartitions, but also records the epoch in which each partition was assigned, in the map
+// argument (since). If the record contains no such epoch, it uses the last argument (unknown) instead.
 func readPartitionsSince(r *protocol.Reader, since map[topicPartition]int32, unknown int32) partitionSet {
 	set := partitionSet{}
 	for range r.ArrayLength(true, 18) {
@@ -275,7 +275,8 @@ func (cg *consumerGroup) allRecords(g *group) (records []record) {
 	return append(records, g.consumerGroupRecords()...)
 }
 
-// appendClassicSide writes the tagged fields of a member's record. There is only one, which classic members have.
+// appendClassicSide writes the tagged fields of a member's record. There is only one such field, and only members that use
+// the classic protocol have it.
 func appendClassicSide(dst []byte, c *classicSide) []byte {
 	if c == nil {
 		return append(dst, 0)

@@ -20,8 +20,8 @@ func (c *Coordinator) ConsumerGroupHeartbeat(rc RequestContext, req *kmsg.Consum
 	}
 }
 
-// ConsumerGroupDescribe serves ConsumerGroupDescribe v0-v1. nameOf finds the name of a topic, "" for one
-// that has gone; operations is as in [Coordinator.DescribeGroups].
+// ConsumerGroupDescribe serves ConsumerGroupDescribe v0-v1. The function nameOf returns the name of a topic, or "" if the
+// topic has been deleted. The argument operations is as in [Coordinator.DescribeGroups].
 func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, groups GroupFilter, nameOf func(protocol.UUID) string,
 	operations func(groupID string) int32, done func(*kmsg.ConsumerGroupDescribeResponse)) {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
@@ -68,10 +68,10 @@ func describeConsumer(m *consumerMember, nameOf func(protocol.UUID) string) kmsg
 	if m.rack != "" {
 		d.RackID = &m.rack
 	}
-	d.SubscribedTopicRegex = &m.pattern // "" without one
+	d.SubscribedTopicRegex = &m.pattern // "" if the member has no pattern
 	owned := partitionSet{}
 	maps.Copy(owned, m.assigned)
-	maps.Copy(owned, m.revoking) // the member reads them until it has given them up
+	maps.Copy(owned, m.revoking) // the member still consumes these partitions until it has revoked them
 	d.Assignment, d.TargetAssignment = describePartitions(owned, nameOf), describePartitions(m.target, nameOf)
 	return d
 }

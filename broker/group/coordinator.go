@@ -21,7 +21,7 @@ type RequestContext struct {
 	Verification any
 }
 
-// Topic is a topic that a request names, as far as its sender may see it.
+// Topic is the result of looking up a topic that a request names, with the rights of the request's sender.
 type Topic struct {
 	Name       string
 	ID         protocol.UUID
@@ -54,7 +54,7 @@ type Coordinator struct {
 	start  time.Time // the zero point of the monotonic clock
 
 	deleted  deletedTopics
-	patterns topicPatterns // of consumers' subscriptions
+	patterns topicPatterns // matches the patterns in consumers' subscriptions against topic names
 
 	mu    sync.Mutex // a leaf lock: no other lock is taken while it is held
 	stats Stats      // counters of all cores
@@ -75,13 +75,13 @@ func New(opts Options) *Coordinator {
 	return c
 }
 
-// now returns the time on both clocks.
+// now returns the current time on the monotonic clock and on the wall clock.
 func (c *Coordinator) now() instant {
 	now := c.clock.Now()
 	return instant{monotonicMs: now.Sub(c.start).Milliseconds() + 1, wallMs: now.UnixMilli()}
 }
 
-// read runs f with the core that has the group, under its lock.
+// read calls f with the [core] that holds the group, while that core is locked.
 func (c *Coordinator) read(groupID string, f func(*core)) protocol.ErrorCode {
 	return c.Do(groupID, lookEvent{groupID: groupID, look: f})
 }
@@ -103,7 +103,7 @@ func (c *Coordinator) TransactionCompleted(partition int32, producerID int64, co
 	c.Tell(partition, transactionEvent{producerID: producerID, committed: committed})
 }
 
-// Stats returns the counters and what the coordinator holds now.
+// Stats returns the coordinator's counters and the current values of its gauges.
 func (c *Coordinator) Stats() Stats {
 	c.mu.Lock()
 	total := c.stats

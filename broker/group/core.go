@@ -7,10 +7,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// instant is the time of an event, on two clocks.
+// instant is the time of an event, on both the monotonic clock and the wall clock.
 type instant struct {
 	monotonicMs int64 // for deadlines; starts near 1, never 0
-	wallMs      int64 // for timestamps that are written
+	wallMs      int64 // for timestamps in records
 }
 
 // core holds the groups of one partition of __consumer_offsets. It makes decisions but has no side effects: step takes an
@@ -21,15 +21,15 @@ type core struct {
 	memberID func() protocol.UUID
 	stats    *Stats
 	deleted  *deletedTopics      // shared by all cores of a coordinator
-	missing  map[string]struct{} // topics with offsets here that did not exist at the last removeOrphans
+	missing  map[string]struct{} // topics that have offsets in this core but did not exist when removeOrphans last ran
 
 	groups     map[string]*group
 	shares     map[string]*shareGroup                        // an id is never in both this map and groups
 	zooKeeper  map[string]map[partitionKey]offsetAndMetadata // offsets of OffsetCommit v0, by group
 	producers  map[int64]map[*group]struct{}                 // groups with pending offsets of a producer
 	position   int64                                         // sequence number of the newest record; a counter, not a log offset
-	replicated int64                                         // position up to which everything that could be written is replicated
-	writeMs    int64                                         // how long the newest write took
+	replicated int64                                         // all writes up to here are replicated or have failed
+	writeMs    int64                                         // how long the most recent write took
 
 	deletedShares []deletedShare // the newest at the end; a load finds those that compaction has not removed
 
@@ -63,15 +63,15 @@ type write struct {
 
 	submitted bool // Append has been called; maintained by the shell
 
-	// finish applies the outcome to the core and returns nothing: answers go to core.out.
-	// Failures carry the error code of Append, not yet translated.
+	// finish applies the outcome of the write to the core, and queues any answers in core.out. On failure, code is the error
+	// code of Append, not yet translated into a code for the client.
 	finish func(c *core, code protocol.ErrorCode)
 }
 
 // record is a key and a value; a nil value is a tombstone.
 type record struct{ key, value []byte }
 
-// wake asks for a tick of the group at a time.
+// wake asks the shell to send a tickEvent for the group at the given time.
 type wake struct {
 	groupID string
 	atMs    int64
@@ -79,7 +79,7 @@ type wake struct {
 
 // These events are not requests. The events for requests are declared next to their handlers.
 type (
-	// tickEvent is a tick that the core has asked for with a wake.
+	// tickEvent reports that a timer has fired, which the core requested with a [wake].
 	tickEvent struct {
 		groupID string
 		atMs    int64
@@ -90,12 +90,12 @@ type (
 		every   bool   // all groups are read; groupID is ignored
 		look    func(*core)
 	}
-	// writtenEvent brings the outcome of a write.
+	// writtenEvent reports the outcome of a write.
 	writtenEvent struct {
 		write *write
 		code  protocol.ErrorCode
 	}
-	// expireEvent looks for offsets past their retention.
+	// expireEvent makes the core remove the offsets whose retention time is over.
 	expireEvent struct{}
 	// transactionEvent reports the commit or abort marker of a producer's transaction.
 	transactionEvent struct {
@@ -191,8 +191,9 @@ func (c *core) write(w *write) {
 // maxPartBytes is the size above which writeParts starts a new part.
 const maxPartBytes = 4 << 10
 
-// writeParts is write for records that may be spread over several batches, because those of a large group do not fit
-// into one. The shell puts as many parts into a batch as fit. If one part fails, the whole write counts as failed.
+// writeParts is like core.write, but splits the records into parts that may go into different batches, because the records
+// of a large group do not fit into one. The shell puts as many parts into a batch as fit. If one part fails, the whole write
+// counts as failed.
 func (c *core) writeParts(w *write) {
 	finish, failed, size, begin := w.finish, protocol.None, 0, 0
 	for i, r := range w.records {
@@ -225,8 +226,8 @@ func (c *core) getOrCreate(groupID string) *group {
 	return g
 }
 
-// settle must be called at the end of every handler that has changed a group. It drops a group that holds nothing and
-// has no record in the log, and arms the next deadline of the others.
+// settle must be called at the end of every handler that has changed a group. If the group holds nothing and has no record
+// in the log, settle drops it. Otherwise it sets the timer for the group's next deadline.
 func (c *core) settle(g *group) {
 	if g.generation == 0 && g.newer() == nil && g.isVoid() {
 		delete(c.groups, g.id)

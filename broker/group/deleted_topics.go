@@ -9,9 +9,9 @@ import (
 // deletedTopicsMax bounds deletedTopics: with more deletions than this, the oldest are forgotten.
 const deletedTopicsMax = 16384
 
-// deletedTopics has the ids of recently deleted topics. A commit looks up its topics before it gets to a core. If a
-// topic is deleted in between, the core has already removed the offsets of the topic, and must refuse this late
-// commit. Ids are never used again, so a new topic with the same name is not affected.
+// deletedTopics holds the ids of recently deleted topics. An offset commit looks up its topics before it reaches a core. If
+// a topic is deleted in between, the core has already removed the offsets of the topic, and must refuse this late commit.
+// Ids are never reused, so a new topic with the same name is not affected.
 //
 // Invariant: an id is added before any core is told of the deletion.
 //
@@ -19,7 +19,7 @@ const deletedTopicsMax = 16384
 type deletedTopics struct {
 	mu    sync.RWMutex
 	ids   map[protocol.UUID]struct{}
-	order []protocol.UUID // a ring once it is full
+	order []protocol.UUID // the ids in insertion order; used as a ring buffer once it is full
 	next  int             // once the ring is full, the index of its oldest entry
 }
 

@@ -60,8 +60,7 @@ func describedBytes(resp *kmsg.DescribeGroupsResponseGroup) int {
 	return size
 }
 
-// list appends the groups that are in one of the states and of one of the types, or all if
-// there is no filter.
+// list appends to dst the groups that match both filters, states and types. An empty filter matches every group.
 func (c *core) list(dst []kmsg.ListGroupsResponseGroup, states, types []string) []kmsg.ListGroupsResponseGroup {
 	for _, g := range c.groups {
 		state, kind := g.state.String(), classicGroupType

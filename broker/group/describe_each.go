@@ -11,10 +11,10 @@ type describedGroup struct {
 	authorizedOperations *int32
 }
 
-// describeEach describes groups of one kind, in the order of the request. The function begin creates the answer for a group,
-// and the function look fills it in while the core is locked. look returns nil if there is no such group. Otherwise it
-// returns a function that completes the answer without the lock and returns its approximate size. operations is nil if the
-// request does not ask for authorized operations.
+// describeEach describes groups of one kind, in the order of the request. The callback begin creates the answer for a group,
+// and the callback look fills it in while the core is locked. That callback returns nil if there is no such group. Otherwise
+// it returns a function that completes the answer without the lock and returns the answer's approximate size. The argument
+// operations is nil if the request does not ask for authorized operations.
 func describeEach[G any](c *Coordinator, ids []string, groups GroupFilter, operations func(groupID string) int32,
 	begin func(id string) (*G, describedGroup), look func(core *core, id string, out *G) (rest func() int)) []G {
 	answers := make([]G, 0, len(ids))

@@ -2,10 +2,11 @@
 // Heartbeat, LeaveGroup), consumer groups (KIP-848), in which classic members may take part,
 // share groups (KIP-932) and streams groups (KIP-1071); committed offsets, and their administration.
 //
-// A [Coordinator] has the groups whose partition of __consumer_offsets this broker leads. Package coordinator loads these
-// partitions and writes their records. For each partition a pure core decides: it gets an event and the time, and returns
-// answers, records to write and its next deadline. It has no goroutine, clock or I/O, so the recorded transcripts and the
-// simulations can drive it too.
+// A [Coordinator] manages the groups whose partition of __consumer_offsets this broker leads. Package coordinator loads
+// these partitions and writes their records. For each partition, a pure state machine, the core, makes all decisions: it
+// takes an event and the time, and returns answers, records to write and its next deadline. It has no goroutine, clock or
+// I/O, so tests can drive it with recorded transcripts and simulations. The code around the core that does the I/O is called
+// the shell.
 //
 // Members of consumer, streams and share groups follow the same rules, which are in members.go.
 //

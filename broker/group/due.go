@@ -2,8 +2,8 @@ package group
 
 import "slices"
 
-// expireDue handles the deadlines of a group that have passed, before a request to this group. The timer does the
-// same, but on a busy machine it may fire after the request has arrived.
+// expireDue runs before the core handles a request, and processes the deadlines of the request's group that have already
+// passed. The group's timer does the same, but on a busy machine it may fire only after the request has arrived.
 func (c *core) expireDue(event any) {
 	var groupID string
 	switch e := event.(type) {

@@ -36,8 +36,9 @@ func (s state) String() string { return stateNames[s] }
 // waiting in a JoinGroup: it cannot heartbeat, and its connection may be gone.
 const newMemberJoinTimeoutMs = 5 * 60 * 1000
 
-// pendingMemberTimeoutMs bounds how long a rebalance waits for a client that has got its member id and has to join
-// with it. A client that unsubscribes at that moment never joins. Apache Kafka waits for the whole session timeout.
+// pendingMemberTimeoutMs bounds how long a rebalance waits for a client that has received its member id (MEMBER_ID_REQUIRED)
+// and must now join with it. A client that unsubscribes at that moment never joins. Apache Kafka waits for the whole session
+// timeout.
 const pendingMemberTimeoutMs = 10 * 1000
 
 // protocolMetadata is one of the protocols (assignors) that a member offers. Members list them in order of preference.
@@ -80,9 +81,9 @@ type member struct {
 	deadlineMs int64 // end of the session; see sessionDeadline
 }
 
-// sessionDeadline returns when the member is removed unless it sends a request before; 0 means never. A member whose
-// JoinGroup or SyncGroup waits for an answer cannot send heartbeats, so its session does not end. Only a new member
-// has a deadline even then: its connection may be gone (see newMemberJoinTimeoutMs).
+// sessionDeadline returns the time at which the member is removed unless it sends a request first; 0 means never. A member
+// whose JoinGroup or SyncGroup waits for an answer cannot send heartbeats, so its session does not end. Only a new member
+// has a deadline even then, because its connection may be gone (see newMemberJoinTimeoutMs).
 func (m *member) sessionDeadline() int64 {
 	if !m.isNew && (m.join != nil || m.sync != nil) {
 		return 0
@@ -118,8 +119,8 @@ func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 // pendingOffset is an offset of a transaction that is still open.
 type pendingOffset struct {
 	offsetAndMetadata
-	position int64  // of the record within the partition; see core.position
-	write    *write // until it has been appended
+	position int64  // the sequence number of the offset's record; see core.position
+	write    *write // the write that carries the offset; nil once it has been appended
 	ended    ending // how the transaction ended, if it did so while the append was in flight
 }
 
@@ -164,18 +165,18 @@ type group struct {
 	joinDeadlineMs   int64 // end of statePreparingRebalance
 	initialJoin      bool  // the deadline is an initial delay, which new members extend
 	newMemberAdded   bool
-	initialDelayMs   int64 // the running initial delay
-	initialRemainsMs int64 // how much longer it may be extended
+	initialDelayMs   int64 // the length of the current initial delay
+	initialRemainsMs int64 // by how much the initial delay may still be extended
 	syncDeadlineMs   int64 // when members with pendingSync are removed
 	assigning        int32 // generation of the newest assignment that was written, or is being written
 
 	// consumer is set while the group uses the consumer protocol. The classic fields above are then empty, except for state,
 	// protocolType and stateTimestampMs.
 	consumer *consumerGroup
-	streams  *streamsGroup // the same for Kafka Streams applications; never both
+	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
 	saved           // its field unsaved applies to members of the newer protocols
-	unassigned bool // while loading: the members are to join again, see becomeClassicWithMembers
+	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
 	armedMs int64 // when the shell will send the next tick, 0 without one. Invariant: not later than nextDeadline
 
@@ -183,9 +184,11 @@ type group struct {
 	subscribedKnown bool
 
 	offsets        map[partitionKey]committed
-	pendingCommits map[partitionKey]int                       // commits being written
-	transactions   map[int64]map[partitionKey][]pendingOffset // by producer id; several while some are being written, oldest first
-	writes         int                                        // unfinished writes that will touch this group
+	pendingCommits map[partitionKey]int // the number of offset commits that are being written, per partition
+	// The offsets of open transactions, by producer id. A partition can have several, oldest first, while their writes are
+	// in flight.
+	transactions map[int64]map[partitionKey][]pendingOffset
+	writes       int // unfinished writes that will touch this group
 }
 
 func (g *group) member(id string) *member { return g.byID[id] }
@@ -223,8 +226,8 @@ func (g *group) remove(id string) {
 	}
 }
 
-// unlink removes a member from all fields except members. compact then removes all unlinked members from that list in
-// one pass: one pass for each member would take quadratic time.
+// unlink removes a member from all fields of the group except the slice g.members. The method compact later removes all
+// unlinked members from that slice in one pass, because one pass for each member would take quadratic time.
 func (g *group) unlink(m *member) {
 	m.removed = true
 	delete(g.byID, m.id)
@@ -412,7 +415,8 @@ func (g *group) hasPending(p partitionKey) bool {
 	return false
 }
 
-// record returns the record of the group for __consumer_offsets. assignment returns the assignment of a member.
+// record returns the record of the group for __consumer_offsets. It calls the function argument to get each member's
+// assignment.
 func (g *group) record(assignment func(*member) []byte) groupRecord {
 	rec := groupRecord{
 		protocolType: g.protocolType, generation: g.generation,

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// visibleTopics is the [Topics] of a request: the topics that its sender may describe. The snapshot is taken when it
-// is first used, not when the request arrives. Requests of one group wait for each other, so an older snapshot could
-// be used after a newer one, and a new topic would be taken away from the members again.
+// visibleTopics is the [Topics] of a request: the topics that its sender may describe. The snapshot is taken when it is
+// first used, not when the request arrives. Requests of one group wait for each other, so a snapshot taken on arrival could
+// be used after a newer one, and a newly created topic would then be revoked from the members again.
 type visibleTopics struct {
 	image  func() *metadata.Image
 	newest func() *metadata.Image
@@ -26,7 +26,8 @@ func (h *Handlers) describableTopics(r *server.Request) visibleTopics {
 	return visibleTopics{sync.OnceValue(h.Metadata.Image), h.Metadata.Image, func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
 }
 
-// AllTopics returns all topics, for callers that know their names or ids. Its Names method returns none.
+// AllTopics returns a [Topics] in which any topic can be looked up by name or id, without authorization. Its Names method
+// returns no names.
 func AllTopics(c *request.Context) Topics {
 	return visibleTopics{sync.OnceValue(c.Image), c.Image, func(string) bool { return false }}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ContextOf returns what the coordinator needs of a request.
+// ContextOf returns the client id and host of a request, in the form that the coordinator needs.
 func ContextOf(r *server.Request) RequestContext {
 	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String()}
 }
@@ -162,7 +162,7 @@ func (h *Handlers) isLeftOut(r *server.Request, topic *metadata.Topic) bool {
 	return topic != nil && h.Decide(r, acl.Read, acl.Topic(topic.Name)).Allowed
 }
 
-// mergeCommitted puts the answers for one topic together, if the request names it more than once.
+// mergeCommitted merges the response entries of a topic that the request names more than once.
 func mergeCommitted(resp *kmsg.OffsetCommitResponse) {
 	type topic struct {
 		name string

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleStreamsGroupHeartbeat, key 88, v0-v1 (KIP-1071). Needs Read on the group and Describe on each topic of the
-// topology. The internal topics of the application are made if the principal may create them.
+// HandleStreamsGroupHeartbeat, key 88, v0-v1 (KIP-1071). Needs Read on the group and Describe on each topic of the topology.
+// It also creates the application's missing internal topics, if the principal may create them.
 func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupHeartbeatRequest)
 	refuse := func(code protocol.ErrorCode, message string) {
@@ -55,7 +55,7 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
 			r.Reply(resp)
 			return
 		}
-		h.wg.Go(func() { // the core's callbacks must not wait
+		h.wg.Go(func() { // use a goroutine, because callbacks of the coordinator must not block
 			h.makeInternalTopics(r, resp, missing)
 			r.Reply(resp)
 		})
@@ -66,7 +66,8 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
 func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
 	var faults []string
 	c, names := metadata.CreateTopics{}, []string{}
-	spent, unmade := map[string]int{}, 0 // partitions charged to the client's quota: per topic, and not created
+	// The partitions charged to the client's quota, by topic, and how many of them have not been created.
+	spent, unmade := map[string]int{}, 0
 	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
 	for _, t := range missing {
 		if !onCluster && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {

@@ -32,8 +32,8 @@ func (c *core) heartbeatCode(req *kmsg.HeartbeatRequest) protocol.ErrorCode {
 	if !g.isGeneration(m, req.Generation) {
 		return protocol.ErrIllegalGeneration
 	}
-	// A heartbeat extends the session during a rebalance too. The deadline only moves later, so there is nearly
-	// always an earlier tick, and the other members need not be looked at.
+	// A heartbeat extends the session during a rebalance too. The deadline only moves later, so an earlier timer is nearly
+	// always set already, and there is no need to scan the other members for the group's next deadline.
 	c.extendSession(m)
 	c.armAt(g, m.sessionDeadline())
 	if g.state == statePreparingRebalance {

@@ -146,7 +146,7 @@ func (c *core) join(e joinEvent) {
 	c.settle(g)
 }
 
-// becomeClassic makes an empty consumer or streams group one of the classic protocol. Its offsets stay.
+// becomeClassic converts an empty consumer or streams group to a classic group. The group keeps its offsets.
 func (c *core) becomeClassic(g *group) {
 	records := g.tombstones()
 	g.consumer, g.streams, g.protocolType, g.subscribed, g.subscribedKnown = nil, nil, "", nil, false
@@ -168,8 +168,8 @@ func joinFits(e joinEvent) bool {
 	return fits
 }
 
-// accepts enforces group.max.size. During PreparingRebalance the members that have already joined count, not all
-// known ones: a known member that rejoins after the group is full is refused.
+// accepts reports whether group.max.size allows the member to join. During PreparingRebalance, only the members that have
+// already rejoined count towards the limit, so even a known member is refused if it rejoins after the group is full.
 func (c *core) accepts(g *group, memberID string) bool {
 	m := g.member(memberID)
 	switch g.state {
@@ -236,7 +236,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 		}
 		c.updateMember(g, m, e)
 	case stateStable:
-		// The leader joins again to have all partitions assigned anew.
+		// A JoinGroup from the leader always starts a rebalance: that is how the leader requests a new assignment.
 		if m.id != g.leaderID && m.matches(req.Protocols) {
 			r := g.joined(m)
 			c.reply(func() { e.done(r.response(req.Version)) })
@@ -288,8 +288,8 @@ func (c *core) setJoin(g *group, m *member, e joinEvent) {
 	g.awaitingJoin++
 }
 
-// replaceStatic gives the place of a static member to a client that joins with the same instance id: the member has
-// restarted. A stable group needs no rebalance for that, unless the new client's protocols change the selected one.
+// replaceStatic handles a static member that has restarted: the client that joins with the same instance id replaces it. A
+// stable group needs no rebalance for that, unless the new client's protocols change which protocol is selected.
 func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 	oldID, oldLeaderID := m.id, g.leaderID
 	oldProtocols, oldRebalanceTimeoutMs, oldSessionTimeoutMs := m.protocols, m.rebalanceTimeoutMs, m.sessionTimeoutMs
@@ -313,7 +313,7 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 	version := e.req.Version
 	c.writeGroup(g, func(m *member) []byte { return m.assignment }, func(c *core, code protocol.ErrorCode) {
 		if g.member(newID) != m {
-			return // removed or replaced again during the write, and answered then
+			return // the member was removed or replaced again during the write, which answered its JoinGroup
 		}
 		if code != protocol.None {
 			if g.state == stateStable {

@@ -11,11 +11,11 @@ import (
 type loader struct {
 	core        *core
 	reader      coordinator.Reader
-	timestampMs int64                          // of the record
+	timestampMs int64                          // the timestamp of the record that is being loaded
 	unused      map[string]map[string]struct{} // keys for consumerGroup.unused, by group
 
 	skipped int64 // the number of records and batches that could not be read
-	failure error // of the first skipped record
+	failure error // the error for the first skipped record
 }
 
 // load reads one batch of any magic. Records and batches that cannot be read are counted and skipped, so that the

@@ -7,11 +7,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Consumer, share and streams groups have the same kinds of records: one with the epoch of the group and one with that of the
-// targets, and for each member one with what it reports, one with its target and one with its present assignment. Every value
-// begins with its version, 0, and ends with its tagged fields.
+// Consumer, share and streams groups have the same kinds of records. The group has one record with the group epoch and one
+// with the epoch of the target assignment. Each member has one record with the metadata from its heartbeats, one with its
+// target assignment and one with its current assignment. Every value begins with its version, 0, and ends with its tagged
+// fields.
 
-// namesMember reports whether keys of a version name a member besides the group.
+// namesMember reports whether record keys of this version contain a member id after the group id.
 func namesMember(version int16) bool {
 	switch version {
 	case keyConsumerMember, keyConsumerTargetOfMember, keyConsumerCurrent, keyShareMember, keyShareTargetOfMember, keyShareCurrent,

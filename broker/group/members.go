@@ -8,9 +8,9 @@ import (
 )
 
 // Consumer, share and streams groups (KIP-848, KIP-932, KIP-1071) have the same rules for their members. The coordinator
-// computes a target for each member and raises the epoch of the group. Each member moves to its target with its own
-// heartbeats, so a change never stops the whole group, as a classic rebalance does. What is assigned differs: partitions, or
-// tasks of a Streams application.
+// computes a target assignment (the "target") for each member and raises the epoch of the group. Each member converges on
+// its target through its own heartbeats, so a change never stops the whole group, as a classic rebalance does. The groups
+// differ in what is assigned: partitions, or tasks of a Streams application.
 
 // unit is a thing that can be assigned: a partition or a task.
 type unit[U any] interface {
@@ -25,15 +25,16 @@ func (s set[U]) sorted() []U { return slices.SortedFunc(maps.Keys(s), U.compare)
 
 // assignment is a set of units that a member owns or should own. For consumers it is a set of partitions.
 type assignment[U unit[U], S any] interface {
-	known() bool // false for the zero value
+	known() bool // false for the zero value, which means "not reported" or "not computed yet"
 	isEmpty() bool
 	equal(S) bool
-	// split divides the units into those that are also in wanted, and the rest. Both results are new, non-zero values.
+	// split divides the receiver's units into those that are also in the argument (keep) and the others (rest). Both results
+	// are newly allocated, even if they are empty.
 	split(wanted S) (keep, rest S)
 	// exclusive returns the units that only one member may have at a time.
 	exclusive() set[U]
-	// give adds the receiver's units to has, the member's current assignment, if isFree allows it. It reports whether any
-	// unit was not free, so that the member has to wait.
+	// give adds each of the receiver's units to the first argument, the member's current assignment, if the callback isFree
+	// allows it. It reports whether any unit was not free, so that the member has to wait.
 	give(has S, isFree func(u U, exclusive bool) bool) (waits bool)
 }
 
@@ -76,7 +77,7 @@ type newerGroup interface {
 	nextDeadline() int64
 	checkMember(memberID string, epoch int32) protocol.ErrorCode
 	mayCommit(*commitEvent) protocol.ErrorCode
-	// goLive begins the sessions of members that have been loaded.
+	// goLive starts the sessions of the members after the group has been loaded from the log.
 	goLive(c *core, g *group)
 	// removeLate removes members that have missed a deadline, and returns their number and the records to write.
 	removeLate(c *core, g *group) (removed int, records []record)
@@ -95,24 +96,24 @@ func (g *group) newer() newerGroup {
 	return nil
 }
 
-// memberState is what a member waits for.
+// memberState says how far a member is on the way to its target.
 type memberState int8
 
 // The values are those that Apache Kafka stores in its records.
 const (
 	memberStable     memberState = 0
-	memberMustRevoke memberState = 1 // has to give up units first
-	memberWaits      memberState = 2 // for units that others have to give up
+	memberMustRevoke memberState = 1 // the member must first give up units that are not in its target
+	memberWaits      memberState = 2 // the member waits for units that other members still have to give up
 )
 
 // Special epochs that members send in heartbeats.
 const (
 	epochJoin        int32 = 0
 	epochLeave       int32 = -1
-	epochStaticLeave int32 = -2 // of a static member that will be back
+	epochStaticLeave int32 = -2 // a static member leaves temporarily
 )
 
-// assignee is what the members of all these groups have in common.
+// assignee is the state that members of consumer, share and streams groups have in common.
 type assignee[U unit[U], S assignment[U, S]] struct {
 	id, instanceID       string
 	isStatic             bool
@@ -124,15 +125,15 @@ type assignee[U unit[U], S assignment[U, S]] struct {
 	epoch, previousEpoch int32
 	state                memberState
 	assigned             S
-	revoking             S // to be given up
+	revoking             S // the units that the member has been told to give up
 	target               S
-	// since maps each assigned or revoking unit to the epoch in which the member received it. The member may commit offsets
-	// for the unit with that epoch or any later one (KIP-1251).
+	// since maps each unit in the fields assigned and revoking to the epoch in which the member received it. The member may
+	// commit offsets for the unit with that epoch or any later one (KIP-1251).
 	since map[U]int32
 
 	deadlineMs int64 // end of the session
-	// reconcileDeadlineMs is the deadline for giving up the units in revoking. For a classic member it is the deadline for
-	// its next JoinGroup or SyncGroup. It is 0 if there is none.
+	// reconcileDeadlineMs is the deadline for giving up the units in the field revoking. For a classic member it is the
+	// deadline for its next JoinGroup or SyncGroup. It is 0 if there is none.
 	reconcileDeadlineMs int64
 }
 
@@ -160,7 +161,7 @@ func (a *assignee[U, S]) checkEpoch(kind string, epoch int32, owned S) error {
 	return wrongEpoch(kind, epoch, a.epoch)
 }
 
-// wrongEpoch is the answer to a member that is not in the epoch that the coordinator knows.
+// wrongEpoch returns the FENCED_MEMBER_EPOCH error for a member whose epoch differs from the one that the coordinator knows.
 func wrongEpoch(kind string, epoch, known int32) error {
 	than := "smaller"
 	if epoch > known {
@@ -169,8 +170,9 @@ func wrongEpoch(kind string, epoch, known int32) error {
 	return protocol.Errorf(protocol.ErrFencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", kind, than, epoch, known)
 }
 
-// limitRevocation sets the deadline by which a member must have given up units: after its rebalance timeout. moved is true if
-// the member has just been told to give them up.
+// limitRevocation sets the deadline by which a member must have given up the units that it is revoking: one rebalance
+// timeout from now. A running deadline is restarted only if the argument moved is true, which means that the member has just
+// been told to give up units.
 func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
 	switch {
 	case a.classic != nil: // for a classic member, its requests set the deadline
@@ -194,15 +196,17 @@ func (a *assignee[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitio
 	return true
 }
 
-// roster is the members of a group, and what they are assigned.
+// roster holds the members of a group and their assignments.
 type roster[U unit[U], S assignment[U, S], M interface {
 	comparable
 	common() *assignee[U, S]
 }] struct {
-	epoch   int32 // raised by every change of the targets; the targets are of this epoch
+	epoch   int32 // the group epoch; it is raised whenever the targets change, so it is also the epoch of the targets
 	members map[string]M
 	static  map[string]M // by instance id
-	owners  map[U]M      // the member that has an exclusive unit or still has to give it up. Invariant: no other member is assigned it
+	// owners maps each exclusive unit to the member that owns it or still has to give it up.
+	// Invariant: the unit is not assigned to any other member.
+	owners map[U]M
 }
 
 func (r *roster[U, S, M]) init() {
@@ -276,14 +280,14 @@ func (r *roster[U, S, M]) find(groupID, memberID string, instanceID *string) (m 
 	return m, nil
 }
 
-// reconcile moves a member one step towards its target. owned is what the member reports to have; it is not known if the
-// heartbeat does not contain it. mayHave, if set, can refuse a unit for other reasons than its owner. reconcile reports whether the
-// member has changed.
+// reconcile moves a member one step towards its target, and reports whether the member's state has changed. The argument
+// owned holds the units that the member reports owning; it is the zero value if the heartbeat does not list them. The
+// optional callback mayHave can refuse a unit even if no other member owns it.
 //
-// The order keeps two members from having a unit at the same time. First the member gives up the units
-// that are not in its target: it stays in its epoch, in memberMustRevoke, until it reports to have none of them. Only
-// then does it enter the epoch of the group and get the units of its target that have no other owner. If some
-// still have one, it is in memberWaits, and a later heartbeat gets them.
+// Two phases keep two members from owning a unit at the same time. First the member gives up the units that are not in its
+// target: it stays in its epoch, in memberMustRevoke, until it reports that it owns none of them. Only then does it enter
+// the epoch of the group and get the units of its target that have no other owner. If some units still have another owner,
+// the member enters memberWaits and gets them with a later heartbeat.
 func (r *roster[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) bool {
 	a := m.common()
 	var none S
@@ -342,7 +346,7 @@ func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
 	has, lacks := a.assigned.split(owned)
 	known, unheard := has.exclusive(), lacks.exclusive()
 	for u := range unheard {
-		if a.since[u] <= heard { // the member knows of this unit, and may be about to start on it
+		if a.since[u] <= heard { // the member has been told of this unit, and may be about to start processing it
 			known[u] = struct{}{}
 			delete(unheard, u)
 		}
@@ -360,7 +364,7 @@ func (r *roster[U, S, M]) leaveForNow(m M) {
 	a.epoch, a.state, a.revoking, a.reconcileDeadlineMs = epochStaticLeave, memberStable, none, 0
 }
 
-// retarget calls assign to compute new targets, and returns the members whose targets have changed.
+// retarget calls the function assign, which computes new targets, and returns the members whose targets have changed.
 func (r *roster[U, S, M]) retarget(assign func()) (changed []M) {
 	before := make(map[string]S, len(r.members))
 	for id, m := range r.members {

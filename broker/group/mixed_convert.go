@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// MigrationPolicy says which groups with members may change between the classic and the consumer protocol.
-// Groups without members always may.
+// MigrationPolicy says in which directions a group that has members may be converted between the classic and the consumer
+// protocol. A group without members can always be converted.
 type MigrationPolicy string
 
 // The policies, as group.consumer.migration.policy names them. The zero value means both ways.
@@ -27,7 +27,7 @@ type classicSide struct {
 	protocols        []protocolMetadata // never empty; the first one is used
 }
 
-// subscriptionVersion is the version in which the member reads its assignment.
+// subscriptionVersion returns the version of the member's subscription. Its assignment must be encoded in that version.
 func (c *classicSide) subscriptionVersion() int16 {
 	r := protocol.NewReader(c.protocols[0].metadata)
 	return max(r.Int16(), 0)
@@ -87,8 +87,8 @@ func (g *group) forgetClassic() {
 	g.joinDeadlineMs, g.syncDeadlineMs, g.initialJoin, g.newMemberAdded = 0, 0, false, false
 }
 
-// takeClassic adds a member of the classic group to the new consumer group, with the partitions that it was last
-// assigned. why is the reason if that is not possible, else empty.
+// takeClassic adds a member of the classic group to the new consumer group, with the partitions that it was last assigned.
+// It returns "" on success, and otherwise the reason why the member cannot be converted.
 func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) {
 	metadata, ok := m.metadataFor(g.protocol)
 	if !ok {
@@ -144,7 +144,8 @@ func (c *core) classicAssignment(m *consumerMember) []byte {
 	return appendAssignment(nil, m.classic.subscriptionVersion(), list)
 }
 
-// shouldBecomeClassic reports whether only classic members are left in a consumer group, and it may change.
+// shouldBecomeClassic reports whether only classic members are left in a consumer group, and the migration policy and
+// group.max.size allow converting it to a classic group.
 func (c *core) shouldBecomeClassic(cg *consumerGroup) bool {
 	if len(cg.members) == 0 || !c.cfg.ConsumerMigration.downgrades() || len(cg.members) > c.cfg.MaxSize {
 		return false
@@ -184,9 +185,9 @@ func (c *core) becomeClassicWithMembers(g *group) []record {
 	return records
 }
 
-// isGeneration reports whether a request of a member may have this generation: that of the group, or the epoch that
-// the member had when the group changed from the consumer to the classic protocol. The latter is valid until the
-// member joins again, or until the next generation begins without it.
+// isGeneration reports whether the generation in a member's request is valid. It must be either the group's generation, or
+// the epoch that the member had when the group changed from the consumer to the classic protocol. That epoch is valid until
+// the member joins again, or until the next generation begins without it.
 func (g *group) isGeneration(m *member, generation int32) bool {
 	return generation == g.generation || m.formerEpoch != 0 && generation == m.formerEpoch
 }
@@ -204,7 +205,7 @@ func (cg *consumerGroup) classicProtocolFits(id string, protocols []protocolMeta
 	})
 }
 
-// formerTombstones returns tombstones for the records that an empty group may have left while it was of another type.
+// formerTombstones returns tombstones for the records that may remain from a time when the group was of another type.
 func (g *group) formerTombstones() []record {
 	list := []record{{key: appendGroupKey(nil, g.id)}}
 	if g.consumer == nil {

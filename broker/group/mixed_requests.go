@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Classic members of a consumer group (KIP-848). To them the group looks like a classic one that has no leader:
-// JoinGroup and SyncGroup are answered at once, the generation is the member's epoch, and a Heartbeat tells a member to
-// join again whenever there is something to give up or to take.
+// This file serves the members of a consumer group (KIP-848) that use the classic protocol. To them the group looks like a
+// classic one that has no leader: JoinGroup and SyncGroup are answered at once, the generation is the member's epoch, and a
+// Heartbeat tells a member to rejoin whenever it has partitions to give up or to take over.
 
-// joinConsumers is a JoinGroup into a consumer group with members.
+// joinConsumers handles a JoinGroup for a consumer group that has members.
 func (c *core) joinConsumers(g *group, e joinEvent) {
 	resp, records, code := c.joinConsumersAnswer(g, e)
 	if code != protocol.None {
@@ -127,7 +127,7 @@ func (cg *consumerGroup) classicMember(id string, instanceID *string) (*consumer
 	return m, protocol.None
 }
 
-// syncConsumers is a SyncGroup of a classic member.
+// syncConsumers handles a SyncGroup from a classic member of a consumer group.
 func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
 	m, code := g.consumer.classicMember(req.MemberID, req.InstanceID)
 	switch {
@@ -150,7 +150,7 @@ func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
 	return syncResult{protocolType: consumerProtocolType, protocol: m.classic.protocols[0].name, hasProtocol: true, assignment: c.classicAssignment(m)}
 }
 
-// heartbeatConsumers is a Heartbeat of a classic member.
+// heartbeatConsumers handles a Heartbeat from a classic member of a consumer group.
 func (c *core) heartbeatConsumers(g *group, req *kmsg.HeartbeatRequest) protocol.ErrorCode {
 	cg := g.consumer
 	m, code := cg.classicMember(req.MemberID, req.InstanceID)
@@ -169,8 +169,7 @@ func (c *core) heartbeatConsumers(g *group, req *kmsg.HeartbeatRequest) protocol
 	return code
 }
 
-// expectJoin sets the deadline by which a classic member that must join again has to do so: after its rebalance
-// timeout.
+// expectJoin gives a classic member one rebalance timeout to rejoin, unless a deadline is already running.
 func (c *core) expectJoin(m *consumerMember) {
 	if m.reconcileDeadlineMs == 0 {
 		m.reconcileDeadlineMs = c.now.monotonicMs + int64(m.rebalanceTimeoutMs)

@@ -33,7 +33,8 @@ type commitEvent struct {
 	done func()
 }
 
-// zooKeeperCommitEvent is an OffsetCommit v0.
+// zooKeeperCommitEvent is an OffsetCommit v0. Apache Kafka kept the offsets of that version in ZooKeeper, separately from
+// all others.
 type zooKeeperCommitEvent struct {
 	groupID string
 	offsets []partitionOffset
@@ -135,7 +136,8 @@ func (cg *consumerGroup) mayCommit(e *commitEvent) protocol.ErrorCode {
 	return cg.checkCommit(e, func(o *partitionOffset) topicPartition { return topicPartition{o.topicID, o.partition.partition} })
 }
 
-// checkMetadata refuses metadata that is too long, counted as Java counts characters.
+// checkMetadata sets OFFSET_METADATA_TOO_LARGE on each offset whose metadata is too long. The length is counted in UTF-16
+// code units, as in Java.
 func (c *core) checkMetadata(offsets []partitionOffset) {
 	for i := range offsets {
 		o := &offsets[i]
@@ -312,8 +314,8 @@ func (c *core) setZooKeeperOffset(groupID string, p partitionKey, o offsetAndMet
 	offsets[p] = o
 }
 
-// standsInLog reports whether a write with this outcome is in the log, so that the next leader may have it. A write
-// that was not replicated in time is an error for the client, which will repeat it, but the write is not undone.
+// standsInLog reports whether a write with this outcome has been appended to the log, so that the next leader may have it. A
+// write that was not replicated in time is an error for the client, which will retry, but the write is not undone.
 func standsInLog(code protocol.ErrorCode) bool {
 	return code == protocol.None || code == protocol.ErrRequestTimedOut || code == protocol.ErrNotEnoughReplicasAfterAppend
 }
@@ -321,7 +323,7 @@ func standsInLog(code protocol.ErrorCode) bool {
 // commitWriteCode translates the error of an append for clients that commit offsets.
 func commitWriteCode(code protocol.ErrorCode) protocol.ErrorCode {
 	switch code {
-	case protocol.ErrNetworkException: // from the check of the transaction
+	case protocol.ErrNetworkException: // the transaction coordinator could not be reached to verify the transaction
 		return protocol.ErrCoordinatorLoadInProgress
 	case protocol.ErrMessageTooLarge, protocol.ErrRecordListTooLarge, protocol.ErrInvalidFetchSize:
 		return protocol.ErrInvalidCommitOffsetSize

@@ -59,7 +59,7 @@ func (c *core) deleteOffsets(e deleteOffsetsEvent) {
 	})
 }
 
-// holds reports whether a tombstone is needed to delete the partition's offset.
+// holds reports whether the group has a committed or pending offset for the partition. Deleting it then needs a tombstone.
 func (g *group) holds(p partitionKey) bool {
 	_, ok := g.offsets[p]
 	return ok || g.hasPending(p)
@@ -104,8 +104,8 @@ func (g *group) heldPartitions(wanted func(partitionKey) bool) []partitionKey {
 
 func anyPartition(partitionKey) bool { return true }
 
-// removeOffsets writes tombstones and drops the offsets when these are replicated. An empty group that has no other
-// offsets is deleted with them, as in Apache Kafka up to 3.9.
+// removeOffsets writes tombstones for offsets, and drops the offsets from memory when the tombstones are replicated. An
+// empty group that has no other offsets is deleted too, as in Apache Kafka up to 3.9.
 func (c *core) removeOffsets(g *group, partitions []partitionKey, finish func(*core, protocol.ErrorCode)) {
 	w := &write{}
 	for _, p := range partitions {
@@ -118,7 +118,7 @@ func (c *core) removeOffsets(g *group, partitions []partitionKey, finish func(*c
 	c.removal(g, w, partitions, vanishes, finish)
 }
 
-// vanishes reports whether nothing is left of the group without these offsets.
+// vanishes reports whether removing these offsets would leave the group without any members or offsets.
 func (c *core) vanishes(g *group, partitions []partitionKey) bool {
 	if g.state != stateEmpty || len(g.pending) > 0 {
 		return false

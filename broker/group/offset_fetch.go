@@ -44,8 +44,8 @@ func (g *group) committedPartitions() []partitionKey {
 	return list
 }
 
-// fetchZooKeeper returns an offset committed with v0. Apache's answer for a missing node
-// is UNKNOWN_TOPIC_OR_PARTITION.
+// fetchZooKeeper returns an offset that was committed with OffsetCommit v0. If there is none, the answer is
+// UNKNOWN_TOPIC_OR_PARTITION, as Apache Kafka's is for a missing ZooKeeper node.
 func (c *core) fetchZooKeeper(groupID string, p partitionKey, topicID protocol.UUID) fetched {
 	o, ok := c.zooKeeper[groupID][p]
 	if !ok || !o.isOf(topicID) {

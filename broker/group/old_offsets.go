@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// oldOffsets is a metadata store that keeps what clients commit with OffsetCommit v0, as ZooKeeper does. With other stores the
-// group coordinator keeps it.
+// oldOffsets is implemented by a metadata store that keeps the offsets of OffsetCommit v0 itself, as the ZooKeeper store
+// does. With other stores, the group coordinator keeps these offsets.
 type oldOffsets interface {
 	// ConsumerOffsets returns offsets of a group, and an error for each partition.
 	ConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition) ([]int64, []error)

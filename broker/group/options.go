@@ -13,8 +13,8 @@ import (
 // OffsetsTopic is the internal topic that holds groups and committed offsets.
 const OffsetsTopic = "__consumer_offsets"
 
-// Config is the part of the broker's configuration that groups obey. The zero value of
-// each field means Kafka's default, except where noted.
+// Config is the part of the broker's configuration that applies to groups. The zero value of each field means Kafka's
+// default, except where noted. The comments give the name of the setting and its default.
 type Config struct {
 	MinSessionTimeout     time.Duration // group.min.session.timeout.ms; 6 s
 	MaxSessionTimeout     time.Duration // group.max.session.timeout.ms; 30 min
@@ -25,7 +25,8 @@ type Config struct {
 	ConsumerHeartbeatInterval time.Duration // group.consumer.heartbeat.interval.ms; 5 s
 	ConsumerMaxSize           int           // group.consumer.max.size; no bound
 	ConsumerMigration         MigrationPolicy
-	ConsumerAssignors         []string // group.consumer.assignors: those that members may ask for, the default first; uniform, range
+	// group.consumer.assignors, the assignors that members may request, with the default first; uniform, range.
+	ConsumerAssignors []string
 
 	ShareSessionTimeout    time.Duration // group.share.session.timeout.ms; 45 s
 	ShareHeartbeatInterval time.Duration // group.share.heartbeat.interval.ms; 5 s
@@ -37,12 +38,13 @@ type Config struct {
 	// with classic members need it.
 	Topics func() Topics
 
-	// TopicIDs stores the id of the topic with each offset, so that an offset is never used for a later topic with
-	// the same name. Old brokers of Apache Kafka, with which a cluster on ZooKeeper may be shared, cannot read such
-	// offsets. It needs Topics.
+	// TopicIDs makes the coordinator store the topic id with each offset, so that an offset is never used for a later topic
+	// with the same name. Old Apache Kafka brokers, which may be part of a cluster on ZooKeeper, cannot read such offsets.
+	// It requires the field Topics.
 	TopicIDs bool
 
-	// Settings returns the settings of one group, if groups can have some of their own. It does not block.
+	// Settings returns the effective settings of one group, including per-group overrides. It may be nil, and must not
+	// block.
 	Settings func(groupID string) GroupSettings
 
 	// StreamsDescriptions makes the coordinator ask Streams applications for a description of their topology.
@@ -55,16 +57,17 @@ type Config struct {
 	OffsetsTopicCodec             protocol.Codec // offsets.topic.compression.codec; none
 }
 
-// GroupSettings are the settings that a group can have of its own; all are set.
+// GroupSettings are the settings that can be overridden per group. Every field holds the effective value.
 type GroupSettings struct {
 	ConsumerSessionTimeout, ConsumerHeartbeatInterval time.Duration
 	ShareSessionTimeout, ShareHeartbeatInterval       time.Duration
 	StreamsSessionTimeout, StreamsHeartbeatInterval   time.Duration
 	StreamsTaskOffsetInterval                         time.Duration // how often members report the offsets of their tasks' state
 	StreamsRecoveryLag                                int64         // by how many records a task's state may lag when the task moves
-	StreamsInitialDelay                               time.Duration // how long an empty group waits for more members after its first
-	StreamsStandbys                                   int           // copies of the state of each task
-	StreamsTags                                       []string      // client tags that members must have
+	// How long a group waits for more members after the first one has joined.
+	StreamsInitialDelay time.Duration
+	StreamsStandbys     int      // the number of standby replicas of each stateful task
+	StreamsTags         []string // client tags that members must have
 }
 
 func (c *Config) settings(groupID string) GroupSettings {

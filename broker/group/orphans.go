@@ -4,15 +4,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Offsets must not outlive their topic: consumers of a new topic with the same name would begin at them. They are
-// removed when the coordinator is told of the deletion (topicsDeleted). That can fail, and a group has no coordinator
-// while its partition of __consumer_offsets has no leader. Therefore
+// Offsets must not outlive their topic, or consumers of a new topic with the same name would start from them. They are
+// removed when the coordinator is notified of the deletion (topicsDeleted). But the removal can fail, and a group has no
+// coordinator while its partition of __consumer_offsets has no leader. There are therefore three safeguards:
 //
-//   - an offset has the id of its topic, and is given out for no other one (offsetAndMetadata.isOf);
-//   - until its removal is written, an offset is marked (topicGone) and not given out either;
-//   - removeOrphans looks regularly for what is left, and removes it then.
+//   - an offset stores the id of its topic, and is never returned for another topic (offsetAndMetadata.isOf);
+//   - until its tombstone is written, an offset is marked (topicGone) and is not returned either;
+//   - removeOrphans periodically finds and removes the offsets that remain.
 
-// topicsDeletedEvent removes the offsets of topics.
+// topicsDeletedEvent reports that topics were deleted, so that the core removes their offsets.
 type topicsDeletedEvent struct {
 	names map[string]struct{}
 	ids   map[protocol.UUID]struct{}
@@ -84,7 +84,7 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 
 // removeGone removes offsets whose topics are gone. Until the tombstones are written, the offsets are marked with topicGone.
 func (c *core) removeGone(g *group, partitions []partitionKey) {
-	newest := c.position // later offsets are of a new topic
+	newest := c.position // offsets at later positions belong to a new topic with the same name
 	mark := func() {
 		for _, p := range partitions {
 			if o, ok := g.offsets[p]; ok && o.position <= newest {

@@ -47,15 +47,16 @@ func (c *core) prepareRebalance(g *group) {
 	}
 }
 
-// tryCompleteJoin ends the wait for members when the last one has come. An initial delay
-// is always waited for.
+// tryCompleteJoin ends the join phase if all members have joined. During the initial rebalance delay it does nothing,
+// because that delay always runs to its end.
 func (c *core) tryCompleteJoin(g *group) {
 	if g.state == statePreparingRebalance && !g.initialJoin && g.allJoined() {
 		c.completeJoin(g)
 	}
 }
 
-// joinDeadline ends the wait for members, or extends the initial one if more have come.
+// joinDeadline handles the expiry of the join deadline. It ends the join phase, or extends the initial rebalance delay if
+// new members have joined during it.
 func (c *core) joinDeadline(g *group) {
 	if g.initialJoin && g.newMemberAdded && g.initialRemainsMs != 0 {
 		g.newMemberAdded = false
@@ -68,8 +69,8 @@ func (c *core) joinDeadline(g *group) {
 	c.completeJoin(g)
 }
 
-// completeJoin begins the next generation with the members that have joined. Static members keep their place even if
-// they have not joined: they may be restarting.
+// completeJoin starts the next generation with the members that have joined. Static members stay in the group even if they
+// have not joined, because they may be restarting.
 func (c *core) completeJoin(g *group) {
 	g.joinDeadlineMs, g.initialJoin = 0, false
 	for _, m := range g.members {
@@ -106,7 +107,8 @@ func (c *core) completeJoin(g *group) {
 	g.syncDeadlineMs = c.now.monotonicMs + g.rebalanceTimeoutMs()
 }
 
-// electJoinedLeader makes a member that has joined the leader. It returns false if no member has.
+// electJoinedLeader ensures that the leader is a member that has joined in this rebalance. It returns false if no member has
+// joined.
 func (g *group) electJoinedLeader() bool {
 	if g.member(g.leaderID).join != nil {
 		return true

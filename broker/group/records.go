@@ -9,12 +9,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Versions of record keys in __consumer_offsets. The version is the key's first two bytes
-// and says what the record is. Those from 3 on belong to KIP-848 and later group types;
-// what is not listed here is left alone.
+// Versions of record keys in __consumer_offsets. The version is the key's first two bytes and identifies the type of the
+// record. Versions 3 and higher belong to KIP-848 and later group types, and are declared in other files. Records of unknown
+// types are ignored.
 const (
 	keyOffsetCommit0 int16 = 0 // offset of (group, topic, partition); as written before 0.9
-	keyOffsetCommit  int16 = 1 // the same
+	keyOffsetCommit  int16 = 1 // the same format as version 0
 	keyGroupMetadata int16 = 2 // state of a classic group
 
 	// keyZooKeeperOffset is specific to this broker. It holds an offset committed with OffsetCommit v0, which Apache Kafka
@@ -50,7 +50,7 @@ type partitionKey struct {
 type offsetAndMetadata struct {
 	offset            int64
 	commitTimestampMs int64
-	expireTimestampMs int64 // -1: by the broker's retention
+	expireTimestampMs int64 // -1: the broker's retention time applies
 	leaderEpoch       int32 // -1: unknown
 	topicGone         bool  // the topic was deleted: the offset is no longer returned and is about to be removed; not stored
 	metadata          string
@@ -106,8 +106,7 @@ type recordKey struct {
 	partition int32
 }
 
-// parseKey reads a record key. Keys of unknown versions come back with nothing but the
-// version.
+// parseKey reads a record key. For an unknown version, only the field version of the result is set.
 func parseKey(b []byte) (recordKey, error) {
 	r := protocol.NewReader(b)
 	k := recordKey{version: r.Int16()}

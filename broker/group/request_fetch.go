@@ -6,12 +6,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// OffsetFetch serves OffsetFetch v0-v10. groups is called for every group.
+// OffsetFetch serves OffsetFetch v0-v10. The filter groups is called for every group in the request.
 //
-// topics is called for every topic that the request names. If its Err is TOPIC_AUTHORIZATION_FAILED or
-// UNKNOWN_TOPIC_ID, all partitions of the topic get it; UNKNOWN_TOPIC_OR_PARTITION is returned in v0 and ignored in
-// later versions. If the request asks for all topics, it is called for every topic with a committed offset. The
-// answer then omits topics with TOPIC_AUTHORIZATION_FAILED and, in v10, those without an id.
+// The lookup function topics is called for every topic that the request names. If the result's Err is
+// TOPIC_AUTHORIZATION_FAILED or UNKNOWN_TOPIC_ID, all partitions of the topic get that error; UNKNOWN_TOPIC_OR_PARTITION is
+// returned in v0 and ignored in later versions. If the request asks for all topics, the function is called for every topic
+// with a committed offset. The answer then omits topics with TOPIC_AUTHORIZATION_FAILED and, in v10, topics without an id.
 func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = req.Version
@@ -30,7 +30,7 @@ func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchReques
 // fetchOne serves the versions that request a single group, by converting to and from the multi-group format.
 func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *named, resp *kmsg.OffsetFetchResponse) {
 	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
-	if req.Topics != nil || req.Version < 2 { // null, for all topics, came with v2
+	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
 		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
 		for i := range req.Topics {
 			asked.Topics[i].Topic, asked.Topics[i].Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
@@ -91,7 +91,7 @@ func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 }
 
 func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *named, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
-	found := make([]Topic, len(asked.Topics)) // looked up without the lock, because topics runs the caller's code
+	found := make([]Topic, len(asked.Topics)) // filled without the lock, because the lookup function is the caller's code
 	for i := range asked.Topics {
 		found[i] = lookUp(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
 	}

@@ -58,7 +58,7 @@ func (c *Coordinator) Heartbeat(rc RequestContext, req *kmsg.HeartbeatRequest, d
 	if req.Group != "" {
 		code = c.Do(req.Group, heartbeatEvent{req: req, done: answer})
 		if code == protocol.ErrCoordinatorLoadInProgress {
-			answer(protocol.None) // for all we know the member is fine
+			answer(protocol.None) // the group is still loading; assume that the member is valid
 			return
 		}
 	}
@@ -81,7 +81,8 @@ func (c *Coordinator) LeaveGroup(rc RequestContext, req *kmsg.LeaveGroupRequest,
 	}
 }
 
-// offsetSlots are the offsets that a request is about, and where the outcome of each goes in the answer.
+// offsetSlots collects the offsets of a request. codes[i] points to the error code in the response that receives the outcome
+// of offsets[i].
 type offsetSlots struct {
 	offsets []partitionOffset
 	codes   []*int16
@@ -97,9 +98,9 @@ func (s *offsetSlots) add(topic *Topic, partition int32, code *int16, o offsetAn
 	s.codes = append(s.codes, code)
 }
 
-// OffsetCommit serves OffsetCommit v0-v10. topics is called for every topic. If it returns an Err, all partitions of
-// the topic get it; a partition that does not exist gets UNKNOWN_TOPIC_OR_PARTITION. v0 commits to the offsets that
-// Apache Kafka kept in ZooKeeper, which no other version reads.
+// OffsetCommit serves OffsetCommit v0-v10. The lookup function topics is called for every topic. If the result has an Err,
+// all partitions of the topic get that error; a partition that does not exist gets UNKNOWN_TOPIC_OR_PARTITION. v0 commits to
+// a separate set of offsets, which Apache Kafka kept in ZooKeeper and which no other version reads.
 func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequest, topics TopicLookup, done func(*kmsg.OffsetCommitResponse)) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = req.Version
@@ -150,8 +151,8 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 	}
 }
 
-// TxnOffsetCommit serves TxnOffsetCommit v0-v6. The offsets stay pending until
-// TransactionCompleted. topics works as in OffsetCommit.
+// TxnOffsetCommit serves TxnOffsetCommit v0-v6. The offsets stay pending until [Coordinator.TransactionCompleted] is called.
+// The argument topics is as in [Coordinator.OffsetCommit].
 func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetCommitRequest, topics TopicLookup, done func(*kmsg.TxnOffsetCommitResponse)) {
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	resp.Version = req.Version
@@ -206,7 +207,7 @@ func VerificationCode(code protocol.ErrorCode, version int16) protocol.ErrorCode
 	return txnCode(commitWriteCode(code), version)
 }
 
-// txnCode gives old producers the codes that they know.
+// txnCode replaces error codes that producers of this TxnOffsetCommit version do not know with codes that they know.
 func txnCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	if code == protocol.ErrConcurrentTransactions && version < 5 {
 		code = protocol.ErrCoordinatorLoadInProgress // old producers retry after this code too
@@ -245,8 +246,8 @@ func stringOf(s *string) string {
 	return *s
 }
 
-// OffsetDelete serves OffsetDelete v0. topics is called for every topic. If it returns an Err, all partitions of the
-// topic get it; a partition that does not exist gets UNKNOWN_TOPIC_OR_PARTITION.
+// OffsetDelete serves OffsetDelete v0. The lookup function topics is called for every topic. If the result has an Err, all
+// partitions of the topic get that error; a partition that does not exist gets UNKNOWN_TOPIC_OR_PARTITION.
 func (c *Coordinator) OffsetDelete(rc RequestContext, req *kmsg.OffsetDeleteRequest, topics TopicLookup, done func(*kmsg.OffsetDeleteResponse)) {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	resp.Version = req.Version

@@ -17,13 +17,14 @@ import (
 type saved struct {
 	position  int64    // core.position of the newest write of this state
 	unsaved   bool     // a write has failed, so the next one must contain the whole state
-	unwritten []record // tombstones whose write failed: of members, or of the group's former type
+	unwritten []record // tombstones whose write failed; they delete members, or records of the group's former type
 	failures  int      // writes of the state that have failed
 }
 
 // save writes the records for a change that has already been made in memory. It calls finish when these records and all
-// earlier ones are replicated, which may be immediately. After a failed write it calls the function all, which returns the
-// records of the whole state together with the given tombstones. all may be nil if there is nothing more to write.
+// earlier ones are replicated, which may be immediately. If an earlier write has failed, save writes the whole state
+// instead: the callback named all returns its records, together with the tombstones passed to it. That callback may be nil
+// if there is nothing more to write.
 func (c *core) save(s *saved, records []record, all func(tombstones []record) []record, finish func(protocol.ErrorCode)) {
 	removed, put := records, c.write
 	switch {

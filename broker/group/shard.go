@@ -13,7 +13,7 @@ type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *write]
 	loader
-	stats Stats // counters since the last step
+	stats Stats // counted by the core, and added to the coordinator's totals after each step
 }
 
 type machineActions = coordinator.Actions[*write]
@@ -56,7 +56,7 @@ func (s *shard) act(out actions) machineActions {
 		s.coordinator.mu.Unlock()
 		s.stats = Stats{}
 	}
-	p := s.partition // the timers must not keep the core in memory
+	p := s.partition // the timers capture p and not s, so that they do not keep the core in memory
 	for _, w := range out.wakes {
 		s.coordinator.clock.AfterFunc(time.Duration(w.atMs-s.core.now.monotonicMs)*time.Millisecond, func() { p.Do(tickEvent(w)) })
 	}

@@ -21,7 +21,8 @@ type shareGroup struct {
 	topics        map[string]subscribedTopic
 	topicsVersion int64 // Topics.Version at the time when the topics map was built
 
-	// initialized holds the partitions that have a stored share state, so that members can consume them.
+	// initialized holds the partitions that have a stored share state ("state" below): the group's progress in the
+	// partition, kept by the share coordinator. Only these partitions can be assigned to members.
 	initialized partitionSet
 	topicNames  map[protocol.UUID]string // the names of the topics in the initialized set
 
@@ -34,13 +35,13 @@ type shareGroup struct {
 	// Their partitions are not in the initialized set.
 	removing map[protocol.UUID]string
 
-	work       *shareWork       // under way, or nil
+	work       *shareWork       // the change to the states that is in progress, or nil
 	waiting    []shareHeartbeat // heartbeats that wait for partitions to be initialized
-	incomplete bool             // partitions that members are subscribed to have no state
-	unassigned bool             // members, topics or partitions with a state have changed since the last assignment
+	incomplete bool             // some subscribed partitions have no state yet
+	unassigned bool             // the members, topics or initialized partitions have changed since the last assignment
 
 	saved
-	armedMs int64 // as in group
+	armedMs int64 // see group.armedMs
 }
 
 // shareMember is one member of a share group.
@@ -103,10 +104,10 @@ type shareWork struct {
 	abandon func()
 }
 
-// shareWorkedEvent brings the outcome of a shareWork.
+// shareWorkedEvent reports the outcome of a shareWork.
 type shareWorkedEvent struct {
 	work *shareWork
-	errs []error // by partition
+	errs []error // one for each element of work.partitions
 }
 
 const firstShareEpoch = 1 // the initial epoch of every roster
@@ -263,7 +264,7 @@ func (sg *shareGroup) state() state {
 	return stateStable
 }
 
-// armShares is arm for a share group.
+// armShares sets the timer for the next deadline of a share group, as core.arm does for other groups.
 func (c *core) armShares(sg *shareGroup) {
 	if next := sg.nextDeadline(); next != 0 && (sg.armedMs == 0 || next < sg.armedMs) {
 		sg.armedMs = next
@@ -302,7 +303,7 @@ func (c *core) reassignShares(sg *shareGroup) []record {
 	return append(records, sg.groupRecords()...)
 }
 
-// saveShares is save for a share group.
+// saveShares calls core.save for a share group.
 func (c *core) saveShares(sg *shareGroup, records []record, finish func(protocol.ErrorCode)) {
 	c.save(&sg.saved, records, func(tombstones []record) []record { return slices.Concat(tombstones, sg.allRecords()) }, finish)
 }
@@ -340,9 +341,9 @@ func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
 	})
 }
 
-// removeStates removes the states of partitions. Before that it writes that the partitions are no longer initialized.
-// So no member gets a partition without a state, even if the coordinator stops in between or one of the states cannot
-// be removed.
+// removeStates removes the states of partitions. It first writes a record that marks the partitions as no longer
+// initialized. This ensures that no member is assigned a partition without a state, even if the coordinator stops in between
+// or one of the states cannot be removed.
 func (c *core) removeStates(sg *shareGroup, partitions []SharedPartition, abandon func(), finish func(*core, []error)) {
 	if len(partitions) == 0 {
 		finish(c, nil)
@@ -381,7 +382,7 @@ func (c *core) unloadShares(sg *shareGroup) {
 	}
 }
 
-// forgetSharedTopics removes deleted topics from those that the group has states of.
+// forgetSharedTopics removes deleted topics from the group's sets of initialized partitions and pending removals.
 func (c *core) forgetSharedTopics(sg *shareGroup, ids map[protocol.UUID]struct{}) {
 	before := len(sg.initialized) + len(sg.removing)
 	maps.DeleteFunc(sg.removing, func(id protocol.UUID, _ string) bool { _, gone := ids[id]; return gone })

@@ -188,7 +188,7 @@ func (c *core) extendShareSession(sg *shareGroup, m *shareMember) {
 	m.deadlineMs = c.now.monotonicMs + c.cfg.settings(sg.id).ShareSessionTimeout.Milliseconds()
 }
 
-// answerShareMember brings a member to the group's epoch and answers it when records are written.
+// answerShareMember moves a member to the group's epoch, and answers its heartbeat once the records are replicated.
 func (c *core) answerShareMember(sg *shareGroup, m *shareMember, e *shareHeartbeat, records []record) {
 	// The answer contains the assignment if the member joins, has missed the last answer, or gets other partitions.
 	tell := e.req.MemberEpoch == epochJoin || e.req.MemberEpoch != m.epoch || !maps.Equal(m.assigned, m.target)

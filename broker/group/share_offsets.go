@@ -9,7 +9,7 @@ import (
 type shareOffsetsEvent struct {
 	groupID    string
 	remove     bool
-	partitions []SharedPartition // all of a topic's if it is removed
+	partitions []SharedPartition // for a removal, all partitions of each topic
 	// done receives either an error for the whole request, or the outcome for each partition.
 	done func(err error, errs []error)
 }
@@ -50,7 +50,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 				e.done(nil, errs)
 			})
 		})
-		if len(sg.waiting) > 0 { // heartbeats that came while the states were being changed
+		if len(sg.waiting) > 0 { // heartbeats that arrived while the states were being changed
 			c.sharesInitialized(sg, &shareWork{}, nil)
 		}
 	}

@@ -47,7 +47,7 @@ func (sg *shareGroup) currentRecord(m *shareMember) record {
 }
 
 func (sg *shareGroup) initializedRecord() record {
-	v := protocol.AppendArrayLength(make([]byte, 2, 64), true, 0) // being initialized
+	v := protocol.AppendArrayLength(make([]byte, 2, 64), true, 0) // the list of topics that are being initialized, always empty
 	sorted := sg.initialized.sorted()
 	v = protocol.AppendArrayLength(v, true, countTopics(sorted))
 	for len(sorted) > 0 {
@@ -58,7 +58,7 @@ func (sg *shareGroup) initializedRecord() record {
 		v = append(v, 0)
 		sorted = sorted[n:]
 	}
-	v = protocol.AppendArrayLength(v, true, len(sg.removing)) // being deleted
+	v = protocol.AppendArrayLength(v, true, len(sg.removing)) // the list of topics that are being deleted
 	for _, id := range slices.SortedFunc(maps.Keys(sg.removing), func(a, b protocol.UUID) int { return slices.Compare(a[:], b[:]) }) {
 		v = append(protocol.AppendString(append(v, id[:]...), true, sg.removing[id]), 0)
 	}

@@ -20,8 +20,8 @@ func (c *Coordinator) ShareGroupHeartbeat(rc RequestContext, req *kmsg.ShareGrou
 	}
 }
 
-// ShareGroupDescribe serves ShareGroupDescribe v1. nameOf finds the name of a topic, "" for one that
-// has gone; operations is as in [Coordinator.DescribeGroups].
+// ShareGroupDescribe serves ShareGroupDescribe v1. The function nameOf returns the name of a topic, or "" if the topic has
+// been deleted. The argument operations is as in [Coordinator.DescribeGroups].
 func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, groups GroupFilter, nameOf func(protocol.UUID) string,
 	operations func(groupID string) int32, done func(*kmsg.ShareGroupDescribeResponse)) {
 	resp := kmsg.NewPtrShareGroupDescribeResponse()

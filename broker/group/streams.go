@@ -19,8 +19,8 @@ func (t taskID) compare(other taskID) int {
 
 type taskSet = set[taskID]
 
-// streamsTasks are the tasks that a member has, or those of its target. Warm-up tasks are never assigned, as in
-// Apache Kafka 4.4.
+// streamsTasks is a set of active and standby tasks: a member's current assignment or its target assignment. Warm-up tasks
+// are never assigned, as in Apache Kafka 4.4.
 type streamsTasks struct {
 	active  taskSet
 	standby taskSet // copies of the state of tasks that are active elsewhere
@@ -63,13 +63,13 @@ type streamsGroup struct {
 
 	topology *streamsTopology
 
-	plan          streamsPlan // what the topology needs
+	plan          streamsPlan // the tasks and internal topics that the topology needs
 	topicsVersion int64       // Topics.Version at the time when the plan was made
 	standbys      int         // the number of standby replicas configured at that time
 	outdated      bool        // the members or the plan have changed since the targets were computed
 	delayUntilMs  int64       // the first assignment waits for more members until then; 0 for no delay
 
-	description *kmsg.TopologyDescription // of the topology, as a member has sent it; not stored
+	description *kmsg.TopologyDescription // the description of the topology, as a member has sent it; not persisted
 
 	endpointEpoch int32  // raised when members get or lose tasks; members that query the state of others then get the new endpoints
 	shutdownBy    string // the member that requested a shutdown of the whole application
@@ -99,7 +99,8 @@ func newStreamsGroup() *streamsGroup {
 	return sg
 }
 
-// isAway reports whether all members have left, including static members that have left only for a while.
+// isAway reports whether the group has no active members: it is empty, or has only static members that have left
+// temporarily.
 func (sg *streamsGroup) isAway() bool {
 	for _, m := range sg.members {
 		if m.epoch != epochStaticLeave {

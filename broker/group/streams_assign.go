@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// assignTasks computes the target of every member. The numbers of active tasks are as equal as possible, and as many
-// tasks as possible stay with their member or go to one that has a copy of their state. standbys is the number of
-// copies for each task that has a state. Two members of the same process never have the same task.
+// assignTasks computes the target assignment of every member. It spreads the active tasks as evenly as possible, and keeps
+// as many tasks as possible with their current member or moves them to a member that has a standby copy of their state. The
+// argument standbys is the number of standby replicas for each stateful task. Two members of the same process never get the
+// same task.
 func (sg *streamsGroup) assignTasks(standbys int) {
 	members := make([]*streamsMember, 0, len(sg.members))
 	for _, id := range sortedKeys(sg.members) {

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// What StreamsGroupDescribe says of the description of a topology.
+// Values of TopologyDescriptionStatus in a StreamsGroupDescribe response.
 const (
 	descriptionNotStored int8 = 1
 	descriptionAvailable int8 = 3

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// streamsHeartbeatEvent is a StreamsGroupHeartbeat, v0-v1 (KIP-1071). done also gets the internal topics that the
-// broker has to create.
+// streamsHeartbeatEvent is a StreamsGroupHeartbeat, v0-v1 (KIP-1071). Besides the response, the callback done receives the
+// internal topics that the broker has to create.
 type streamsHeartbeatEvent struct {
 	rc     RequestContext
 	req    *kmsg.StreamsGroupHeartbeatRequest
@@ -229,7 +229,7 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 			m.isStatic, m.instanceID = true, *req.InstanceID
 		}
 		sg.outdated = sg.outdated || replaced == nil
-		if replaced != nil { // the new member takes over the target of the old one, so the others keep theirs
+		if replaced != nil { // the new member takes over the old one's target, so the other members' targets do not change
 			records = append(records, g.streamsMemberTombstones(replaced.id)...)
 			sg.remove(replaced)
 			m.target = replaced.target
@@ -286,7 +286,7 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 			"Missing required client tags for rack-aware standby assignment: %v. Configure them via 'client.tag.<tagKey>' in your Streams config.", missing)})
 	}
 	resp.TopologyDescriptionRequired = c.cfg.StreamsDescriptions && sg.description == nil
-	if sg.outdated { // the member is waiting for the assignment, so let it ask again soon
+	if sg.outdated { // the member is waiting for its assignment, so shorten its heartbeat interval
 		soon := int32(streamsImpatienceMs)
 		if sg.plan.ready() {
 			soon = int32(max(wait, 1))
@@ -396,10 +396,10 @@ func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatRes
 	return list
 }
 
-// read finds the partitions that tasks read.
+// read returns the input partitions of the given tasks, by topic name.
 func (t *streamsTopology) read(tasks taskSet, topics Topics) map[string][]int32 {
 	partitions := map[string][]int32{}
-	var sources []subscribedSource // of the subtopology
+	var sources []subscribedSource // the input topics of the current task's subtopology
 	last := -1
 	for _, task := range tasks.sorted() {
 		i, found := slices.BinarySearchFunc(t.subtopologies, task.subtopology, func(s kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, id string) int {
@@ -442,8 +442,8 @@ func (c *core) reassignTasks(g *group, standbys int) []record {
 	return append(records, g.streamsGroupRecords()...)
 }
 
-// streamsLeave removes a member that leaves. A static member that will be back (epoch -2) keeps its place and its
-// tasks.
+// streamsLeave removes a member that leaves. A static member that leaves temporarily (epoch -2) stays in the group and keeps
+// its tasks.
 func (c *core) streamsLeave(g *group, m *streamsMember, req *kmsg.StreamsGroupHeartbeatRequest) (*kmsg.StreamsGroupHeartbeatResponse, []record, error) {
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 	resp.Version = req.Version
@@ -459,7 +459,7 @@ func (c *core) streamsLeave(g *group, m *streamsMember, req *kmsg.StreamsGroupHe
 	return resp, c.removeStreams(g, []*streamsMember{m}), nil
 }
 
-// removeStreams removes members. The others get their tasks with their next heartbeats.
+// removeStreams removes members. Their tasks go to the remaining members, which learn of them with their next heartbeats.
 func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 	var records []record
 	for _, m := range members {
@@ -487,7 +487,7 @@ func (sg *streamsGroup) removeLate(c *core, g *group) (removed int, records []re
 	return len(late), records
 }
 
-// showStreams updates the fields of the group that requests about offsets use: state and subscribed.
+// showStreams recomputes g.state and g.subscribed from the streams group. Requests about offsets read these fields.
 func (g *group) showStreams() {
 	g.state, g.subscribed, g.subscribedKnown = stateEmpty, nil, true
 	if len(g.streams.members) == 0 {

@@ -299,7 +299,7 @@ func (m *streamsMember) load(r *protocol.Reader) {
 	}
 }
 
-// goLive implements [newerGroup]. The first heartbeat finds which topics the group needs.
+// goLive implements [newerGroup]. The topics that the group needs are looked up later, at the first heartbeat.
 func (sg *streamsGroup) goLive(c *core, g *group) {
 	if sg.topology == nil {
 		sg.topology = &streamsTopology{}

@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// StreamsGroupHeartbeat serves StreamsGroupHeartbeat v0-v1 (KIP-1071). done also gets the internal topics that the
-// application needs and that are not there.
+// StreamsGroupHeartbeat serves StreamsGroupHeartbeat v0-v1 (KIP-1071). Besides the response, the callback done receives the
+// internal topics that the application needs and that do not exist yet.
 func (c *Coordinator) StreamsGroupHeartbeat(rc RequestContext, req *kmsg.StreamsGroupHeartbeatRequest, topics Topics, done func(*kmsg.StreamsGroupHeartbeatResponse, []InternalTopic)) {
 	if req.Group == "" {
 		done(streamsHeartbeatFailed(req.Version, protocol.Errorf(protocol.ErrInvalidRequest, "GroupId can't be empty.")), nil)

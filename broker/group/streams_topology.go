@@ -49,7 +49,7 @@ func (t *streamsTopology) equal(other *streamsTopology) bool {
 	return t.epoch == other.epoch && reflect.DeepEqual(t.subtopologies, other.subtopologies)
 }
 
-// stateful returns which subtopologies have a state that can be copied, by id.
+// stateful reports for each subtopology id whether the subtopology has changelog topics, and so can have standby tasks.
 func (t *streamsTopology) stateful() map[string]bool {
 	list := map[string]bool{}
 	for i := range t.subtopologies {
@@ -94,13 +94,13 @@ type streamsPlan struct {
 	detail  string
 	missing []InternalTopic
 
-	tasks     map[string]int32 // partitions by subtopology
-	internals map[string]int32 // partitions of the internal topics
+	tasks     map[string]int32 // the number of tasks of each subtopology, by id
+	internals map[string]int32 // the partition count of each internal topic, by name
 }
 
 func (p *streamsPlan) ready() bool { return p.status == 0 && p.tasks != nil }
 
-// InternalTopic is a topic that the broker makes for a Streams application.
+// InternalTopic is a topic that the broker creates for a Streams application.
 type InternalTopic struct {
 	Name              string
 	Partitions        int32
@@ -113,10 +113,10 @@ type InternalTopic struct {
 // it could not be stored.
 const (
 	maxTasks     = 100_000
-	maxTaskReads = 1_000_000 // partitions that tasks read, all together
+	maxTaskReads = 1_000_000 // the number of input partitions, summed over all tasks
 )
 
-// maxListed bounds the number of names in a status, because each heartbeat is answered with it.
+// maxListed bounds the number of topic names in a status message, because every heartbeat response repeats the message.
 const maxListed = 100
 
 func listed(names []string) string {
@@ -207,11 +207,11 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 	return p
 }
 
-// sizeRepartitionTopics gives each repartition topic without a fixed size as many partitions as the largest topic
-// that is read by a subtopology that writes to it, directly or through others.
+// sizeRepartitionTopics computes the partition count of each repartition topic that has no fixed count. Such a topic gets as
+// many partitions as the largest input topic of the subtopologies that write to it, directly or through other subtopologies.
 //
-// It begins with the subtopology that reads the largest topic, and follows what it writes to. No later size can be
-// larger, so each subtopology is visited only once.
+// It starts with the subtopology that reads the largest topic, and passes that count on to the topics downstream. Later
+// starting points have no larger count, so each subtopology is visited only once.
 func (t *streamsTopology) sizeRepartitionTopics(counts map[string]int32, internal map[string]*kmsg.TopicInfo) {
 	readers := map[string][]int{} // subtopologies by repartition topic
 	most := make([]int32, len(t.subtopologies))
@@ -262,8 +262,8 @@ func largestSource(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, coun
 	return most
 }
 
-// copartition gives the topics of each copartition group, which are read together, the same number of partitions. why
-// is the reason if that is not possible, else empty.
+// copartition gives the topics of each copartition group, which are read together, the same number of partitions. It returns
+// "" on success, and otherwise the reason why that is not possible.
 func copartition(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, counts map[string]int32, internal map[string]*kmsg.TopicInfo) (why string) {
 	for _, g := range s.CopartitionGroups {
 		var fixed, flexible []string

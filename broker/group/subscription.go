@@ -63,6 +63,6 @@ func (g *group) isSubscribedTo(topic string) bool {
 	return found
 }
 
-// intern returns the one copy of a string that is kept in many places, such as a topic
+// intern returns a canonical copy of a string. This saves memory for strings that are kept in many places, such as a topic
 // name in the offsets of a thousand groups.
 func intern(s string) string { return unique.Make(s).Value() }

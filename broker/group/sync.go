@@ -74,7 +74,7 @@ func (c *core) sync(e syncEvent) {
 	case !g.isGeneration(m, req.Generation):
 		code = protocol.ErrIllegalGeneration
 	case m.formerEpoch != 0:
-		code = protocol.ErrRebalanceInProgress // it joined before the group became classic, perhaps with another protocol
+		code = protocol.ErrRebalanceInProgress // the member joined before the group became classic, perhaps with another protocol
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
 		req.Protocol != nil && (!g.hasProtocol || *req.Protocol != g.protocol):
 		code = protocol.ErrInconsistentGroupProtocol

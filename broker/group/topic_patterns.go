@@ -7,22 +7,25 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/pattern"
 )
 
-// Members of consumer groups may subscribe with a pattern. A short pattern can be expensive to match, and there may
-// be many topics. So patterns are matched before a request goes to the core, while no other group waits for it. Each
-// pattern is matched with each name only once, and one request matches only as many names as topicPatternSteps
-// allows. The next heartbeat continues with the others.
+// Members of consumer groups may subscribe with a pattern. Even a short pattern can be expensive to match, and there may be
+// many topics. So patterns are matched before a request goes to the core, whose lock would hold up other groups. Each
+// pattern is matched against each name only once, and one request matches only as many names as topicPatternSteps allows.
+// The next heartbeat continues with the remaining names.
 
-// topicPatternSteps bounds what one request spends on matching. A common pattern takes some steps for each character of a name.
+// topicPatternSteps bounds the matcher steps that one request may spend. A typical pattern takes a few steps for each
+// character of a name.
 const topicPatternSteps = 50_000_000
 
 // maxNameSteps bounds the cost of matching one name. Topic names have at most 249 characters, and patterns have on the order
 // of ten thousand instructions.
 const maxNameSteps = 1 << 30
 
-// maxTopicPatterns bounds how many patterns are remembered. What is forgotten is matched again after the next change of the topics.
+// maxTopicPatterns bounds how many patterns have cached results. An evicted pattern is matched again after the next change
+// of the topics.
 const maxTopicPatterns = 1000
 
-// topicPatterns knows which names each pattern has been tried with, for all groups of a coordinator.
+// topicPatterns caches, for all groups of a coordinator, which topic names each pattern has been tried against and which of
+// them matched.
 type topicPatterns struct {
 	mu       sync.Mutex     // a leaf lock
 	numbers  map[string]int // the index of each topic name in the bit sets
@@ -31,7 +34,7 @@ type topicPatterns struct {
 }
 
 type topicPattern struct {
-	mu             sync.Mutex // held while it is matched: members with the same pattern wait for each other
+	mu             sync.Mutex // held while the pattern is matched, so members with the same pattern wait for each other
 	tried, matches bitSet
 }
 
@@ -86,7 +89,7 @@ func (t *topicPatterns) look(patterns map[string]*pattern.Pattern, names []strin
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.most = max(t.most, len(names))
-	if t.numbers == nil || len(t.numbers) > 4*t.most+10_000 { // most of them are names of topics that are gone
+	if t.numbers == nil || len(t.numbers) > 4*t.most+10_000 { // reset the cache when most of its names belong to deleted topics
 		t.numbers, t.patterns = map[string]int{}, map[string]*topicPattern{}
 	}
 	numbers, known := make([]int, len(names)), make(map[string]*topicPattern, len(patterns))
@@ -128,10 +131,11 @@ type matchedTopics struct {
 	found          map[string]patternMatch
 }
 
-// matchTopics matches the pattern of the current request (the parameter asked). If the topics have changed since the group
-// last looked them up, it also matches the patterns of all members. It returns topics together with the results.
+// matchTopics matches the pattern of the current request (the parameter asked) against the topic names. If the topics have
+// changed since the group last looked them up, it also matches the patterns of all members. It returns a [Topics] that wraps
+// the argument topics and carries the results.
 func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) Topics {
-	// Use a separate snapshot. The snapshot in topics is taken on first use, which must happen inside the core.
+	// Use a separate snapshot. The snapshot in the argument topics is taken on first use, which must happen inside the core.
 	now, patterns := topics.Fresh(), map[string]*pattern.Pattern{}
 	version := now.Version()
 	c.read(groupID, func(core *core) {
@@ -144,7 +148,7 @@ func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) 
 		}
 	})
 	if asked != nil && *asked != "" && patterns[*asked] == nil {
-		if p, err := pattern.Compile(*asked); err == nil { // else the core refuses it
+		if p, err := pattern.Compile(*asked); err == nil { // the core rejects an invalid pattern later
 			patterns[*asked] = p
 		}
 	}
