@@ -18,10 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// deadLetterVersion is the lowest share.version at which dead letters are written.
+// deadLetterVersion is the lowest level of the feature share.version at which dead letters are written. A dead letter is a
+// record in a separate topic that reports a record which a share group has given up on.
 const deadLetterVersion = 2
 
-// deadLetterBatchSize is about how large a batch of dead letters gets. One large record makes a larger one.
+// deadLetterBatchSize is the approximate maximum size of a batch of dead letters. A single large record can exceed it.
 const deadLetterBatchSize = 256 << 10
 
 func (h *Handlers) hasDeadLetterQueue(s *config.GroupSettings) bool {
@@ -88,7 +89,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 	}
 }
 
-// deadLetterWriter writes dead letters of one partition to one partition of their queue.
+// deadLetterWriter writes the dead letters of one source partition to one partition of the dead letter queue.
 type deadLetterWriter struct {
 	ctx    context.Context
 	p      *sharedPartition
@@ -99,7 +100,7 @@ type deadLetterWriter struct {
 	buffer  protocol.RecordsBuffer
 }
 
-// write writes a letter for each of the records that is in the log.
+// write writes a dead letter for each record in the range d that is still in the log.
 func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
 	for at := d.First; at <= d.Last; {
 		l, _, err := w.p.hosted.Leader(w.p.leaderEpoch)
@@ -123,7 +124,7 @@ func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
 		for len(records) > 0 {
 			_, _, size, err := protocol.PeekBatch(records)
 			if err != nil || size > len(records) {
-				break // cut off
+				break // the read ended in the middle of a batch
 			}
 			h, err := protocol.ParseBatch(records[:size])
 			if err != nil {
@@ -145,7 +146,7 @@ func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
 	return nil
 }
 
-// deadLetters is a batch of dead letters for the records from first to last.
+// deadLetters is a batch of dead letters for the source records at the offsets first through last.
 type deadLetters struct {
 	first, last int64
 	batch       []byte

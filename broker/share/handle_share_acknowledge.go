@@ -90,8 +90,8 @@ func (a *shareAcks) find(m shareMember, p *partitionAcks, mayRenew bool) (*share
 	return a.h.shared.get(sharestate.Key{Group: m.group, Topic: p.topic, Partition: p.partition})
 }
 
-// HandleShareAcknowledge, key 79, v1-v2 (KIP-932): says what a member has done with records that it has
-// acquired. Needs Read on the group and on each topic.
+// HandleShareAcknowledge, key 79, v1-v2 (KIP-932): a member acknowledges records that it has acquired. Needs Read on the
+// group and on each topic.
 func (h *Handlers) HandleShareAcknowledge(r *server.Request) {
 	req := r.Msg.(*kmsg.ShareAcknowledgeRequest)
 	resp := kmsg.NewPtrShareAcknowledgeResponse()

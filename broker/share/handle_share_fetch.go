@@ -33,7 +33,7 @@ type shareFetch struct {
 	resp       *kmsg.ShareFetchResponse
 	topics     map[protocol.UUID]int  // the index of each topic in resp.Topics
 	slots      map[sharestate.Key]int // the index of each partition within its topic's entry
-	found      bool                   // the response has records or an error of a partition
+	found      bool                   // the response contains records or a partition-level error
 }
 
 func (f *shareFetch) signal() {
@@ -157,7 +157,7 @@ func (f *shareFetch) verifyStates() {
 func (f *shareFetch) fetch() {
 	shared := make([]*sharedPartition, len(f.partitions))
 	for {
-		isNew := make([]bool, len(shared)) // no fetch has asked for its records before
+		isNew := make([]bool, len(shared)) // isNew[i] is true if this is the first fetch from partition i since it was loaded
 		var hosted []*replication.Partition
 		for i, key := range f.partitions {
 			p, err := f.find(key)
@@ -195,7 +195,7 @@ func (f *shareFetch) fetch() {
 			break
 		}
 	}
-	if f.session.epoch == shareSessionOpens { // the first answer has all partitions
+	if f.session.epoch == shareSessionOpens { // the first response of a session lists all partitions
 		for _, key := range f.partitions {
 			f.slot(key)
 		}

@@ -80,7 +80,7 @@ func (s *shareSearches) wait() {
 // sharedPartitionBytes is the approximate size of a partition in the response.
 const sharedPartitionBytes = 64
 
-// readableShareTopics lists the topics that a group reads and that may be described, with their partitions.
+// readableShareTopics lists the topics that a group reads and that the client may describe, with their partitions.
 func (h *Handlers) readableShareTopics(r *server.Request, shared []group.SharedPartition) (topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) {
 	image := h.Image()
 	for _, p := range shared {
@@ -270,7 +270,7 @@ func (h *Handlers) HandleDeleteShareGroupOffsets(r *server.Request) {
 			continue
 		}
 		if first, again := at[topic.ID]; again {
-			repeated[i] = first // it is deleted once
+			repeated[i] = first // a repeated topic is deleted only once
 			continue
 		}
 		at[topic.ID] = i

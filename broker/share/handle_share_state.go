@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shareStateRequests carries out the calls of one request of another broker, and answers it when all
-// are done.
+// shareStateRequests serves one request that another broker sends to the share coordinator. It makes one call for each
+// partition, and answers the request when all calls are done.
 type shareStateRequests struct {
 	h     *Handlers
 	r     *server.Request

@@ -36,10 +36,10 @@ type Handlers struct {
 	calls   *peers.Sender[shareStateCall]
 	offsets *peers.OffsetSearcher
 	started time.Time
-	wg      sync.WaitGroup // dead letters that are being written
+	wg      sync.WaitGroup // counts the goroutines that are writing dead letters
 }
 
-// New returns handlers with a coordinator that leads no partition yet. Start has to follow.
+// New returns handlers with a coordinator that leads no partition yet. The caller must then call Start.
 func New(c *request.Context, opts Options) *Handlers {
 	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: c.Clock.Now()}
 	h.shared = newSharedPartitions(h, opts.SessionMemory)
@@ -59,7 +59,8 @@ func (h *Handlers) Start(groups *group.Coordinator) { h.groups = groups }
 // Coordinator returns the share coordinator.
 func (h *Handlers) Coordinator() *sharestate.Coordinator { return h.states }
 
-// States returns the states of share groups, wherever they are kept.
+// States returns the interface through which the group coordinator initializes and deletes share states, on whichever broker
+// they are stored.
 func (h *Handlers) States() group.ShareStates { return shareStates{h} }
 
 // TopicsDeleted forgets the states of deleted topics that this broker keeps.
@@ -75,7 +76,7 @@ func (h *Handlers) Partitions() int {
 	return len(h.shared.partitions)
 }
 
-// Close stops the coordinator, and requests to other brokers.
+// Close stops the coordinator and the sending of requests to other brokers.
 func (h *Handlers) Close() {
 	h.states.Close()
 	h.calls.Close()

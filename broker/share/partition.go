@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// sharedPartitions has the states of share groups in the partitions that this broker leads, and the sessions in which
+// sharedPartitions holds the states of share groups in the partitions that this broker leads, and the sessions in which
 // their members read them.
 type sharedPartitions struct {
 	h *Handlers
@@ -33,7 +33,7 @@ type sharedPartitions struct {
 
 // newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	// places.Places keeps a reserve of the same size.
+	// Divide by two, because places.Places keeps a reserve of the same size on top of its limit.
 	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
 	return &sharedPartitions{h: h, held: places.Places[shareClient]{Most: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
@@ -53,19 +53,19 @@ type sharedPartition struct {
 
 	mu      sync.Mutex
 	err     error // why this copy of the state can no longer be used, or nil
-	epoch   int32 // of the state
+	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
 	core    *locks.Partition
 	resets  bool                     // the stored state is being reset, see follow
-	fetched bool                     // a fetch has asked for its records
+	fetched bool                     // at least one fetch has requested records since the state was loaded
 	waiting map[*shareFetch]struct{} // fetches that wait for records to become available
-	unsaved []shareWrite             // what is to be stored next
-	storing bool                     // something is being stored
-	timer   clock.Timer              // for the end of the next lock
-	timerMs int64                    // when it is due; 0: not running
+	unsaved []shareWrite             // the changes that have not been sent to the share coordinator yet
+	storing bool                     // a request to store changes is in progress
+	timer   clock.Timer              // fires when the next record lock expires
+	timerMs int64                    // when the timer is due; 0 if it is not running
 }
 
-// get returns the state of a group in a partition. If it is not in memory, get begins to load it; ready is closed
-// when that is done.
+// get returns the state of a group in a partition. If it is not in memory, get starts to load it. The channel
+// sharedPartition.ready is closed when the load is done.
 func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	topic := s.h.Image().TopicByID(key.Topic)
 	if topic == nil {
@@ -215,11 +215,12 @@ func shareLimits(s *config.GroupSettings) locks.Limits {
 	return locks.Limits{Deliveries: s.ShareDeliveryCountLimit, Records: s.SharePartitionMaxRecordLocks, LockMs: s.ShareRecordLockDuration.Milliseconds()}
 }
 
-// nowMs is the time that locks are measured in.
+// nowMs returns the time that is used for record locks: the milliseconds since the handlers were created, plus one so that
+// it is never 0.
 func (h *Handlers) nowMs() int64 { return h.Clock.Now().Sub(h.started).Milliseconds() + 1 }
 
-// change calls f to change the core, and stores the Write that f returns. done, if not nil, is called when that is
-// stored, or with the error.
+// change calls f to change p.core, and stores the Write that f returns. The optional callback done is called when the Write
+// is stored, or with the error.
 func (p *sharedPartition) change(f func(core *locks.Partition, limits locks.Limits) (*locks.Write, error), done func(error)) {
 	settings := p.h.GroupSettings(p.key.Group)
 	limits := shareLimits(&settings)
@@ -258,8 +259,8 @@ type shareWrite struct {
 	done func(error) // or nil
 }
 
-// store sends all changes that have come since the last request to the share coordinator, merged into one. Only one
-// request at a time is under way, so the changes stay in order.
+// store merges all changes that have accumulated since the last request, and sends them to the share coordinator. Only one
+// request at a time is in flight, so the changes stay in order.
 func (p *sharedPartition) store() {
 	p.mu.Lock()
 	writes := p.unsaved
@@ -287,8 +288,8 @@ func (p *sharedPartition) store() {
 	p.storeUpdate(update, writes)
 }
 
-// storeUpdate sends one update, reports its outcome to the core and the callers, and then stores the changes that
-// have come since.
+// storeUpdate sends one update, reports its outcome to p.core and to the callers, and then stores the changes that have
+// accumulated in the meantime.
 func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWrite) {
 	p.h.writeShareState(p.key, update, func(err error) {
 		settings := p.h.GroupSettings(p.key.Group)
@@ -297,7 +298,7 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 			p.core.Stored(w.Write, err == nil)
 		}
 		if err != nil && !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-			p.err = err // it was reset, or another broker leads: the next request loads it anew
+			p.err = err // the state was reset, or another broker leads the partition; the next request reloads it
 		}
 		p.armLocked()
 		p.wakeLocked(shareLimits(&settings))
@@ -311,7 +312,7 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 	})
 }
 
-// armLocked sets the timer to the end of the next lock.
+// armLocked sets the timer to the time at which the next record lock expires.
 func (p *sharedPartition) armLocked() {
 	at := p.core.Deadline()
 	if at == 0 || p.timerMs != 0 && p.timerMs <= at {
@@ -357,7 +358,7 @@ func (p *sharedPartition) wakeLocked(limits locks.Limits) {
 	}
 }
 
-// acquired is records that a member has got.
+// acquired holds the records that a member has acquired.
 type acquired struct {
 	records []byte
 	batches []locks.Batch
@@ -481,7 +482,7 @@ func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitte
 			return nil, nil, err
 		}
 		if at+size > len(records) {
-			break // cut off
+			break // the read ended in the middle of a batch
 		}
 		h, err := protocol.ParseBatch(records[at : at+size])
 		if err != nil {
@@ -505,7 +506,8 @@ func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitte
 	return found, append(places, len(records)), nil
 }
 
-// cutRecords trims the record batches before and after those that were acquired.
+// cutRecords returns the record bytes without the batches that precede or follow the acquired ones. The arguments found and
+// places are the results of foundBatches.
 func cutRecords(records []byte, found []locks.Range, places []int, batches []locks.Batch) []byte {
 	first := slices.IndexFunc(found, func(r locks.Range) bool { return r.Last >= batches[0].First })
 	last := first

@@ -28,12 +28,12 @@ type shareSession struct {
 	shareMember
 	client     shareClient // no other principal may use the session
 	connection uint64
-	epoch      int32            // that the next request must carry
-	partitions []sharestate.Key // in the order in which they were asked for; replaced, not changed
+	epoch      int32            // the epoch that the next request must carry
+	partitions []sharestate.Key // in the order in which the member added them; the slice is replaced, never modified
 	has        map[sharestate.Key]struct{}
 }
 
-// shareClient identifies a client for the limits of share sessions: one client can have only a part of all sessions.
+// shareClient identifies a client for the limits on share sessions, which keep one client from using up all sessions.
 type shareClient struct {
 	principal auth.Principal
 	address   netip.Addr // see auth.NetworkOf
@@ -50,7 +50,7 @@ type sessionRequest struct {
 	connection  uint64
 	epoch       int32
 	add, forget []sharestate.Key
-	fetches     bool // it is a ShareFetch, which alone can open a session
+	fetches     bool // the request is a ShareFetch; only a ShareFetch can open a session
 }
 
 // enter finds or opens the session of a request. It returns the partitions that the member reads.
@@ -67,7 +67,7 @@ func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.
 	case session == nil || session.client.principal != r.client.principal:
 		return nil, protocol.ErrShareSessionNotFound
 	case r.epoch == shareSessionCloses:
-		return nil, protocol.None // it ends when its acknowledgements are done
+		return nil, protocol.None // the caller closes the session after it has applied the acknowledgements
 	case r.epoch != session.epoch:
 		return nil, protocol.ErrInvalidShareSessionEpoch
 	case !s.hasRoomLocked(session.client, session.has, r.add):
@@ -91,8 +91,8 @@ func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.
 	return session.partitions, protocol.None
 }
 
-// hasRoomLocked reports whether the client's limit allows a session to add the partitions in add. Partitions in the set has
-// are already in the session and do not count.
+// hasRoomLocked reports whether the client's limit allows a session to add the given partitions. The map argument (has)
+// holds the partitions that are already in the session, which do not count.
 func (s *sharedPartitions) hasRoomLocked(client shareClient, has map[sharestate.Key]struct{}, add []sharestate.Key) bool {
 	if s.held.HasRoom(client, len(add)) {
 		return true
@@ -212,7 +212,8 @@ func (s *sharedPartitions) deleteLocked(session *shareSession) {
 // that the member has acquired become available again.
 func (s *sharedPartitions) end(session *shareSession, releases bool) {
 	if releases {
-		// Partitions that the session has forgotten may have records of the member too.
+		// Check all partitions of the group, because the member may still hold records in partitions that it has removed
+		// from its session.
 		s.mu.Lock()
 		var partitions []*sharedPartition
 		for key, p := range s.partitions {

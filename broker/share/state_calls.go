@@ -27,14 +27,14 @@ type shareStateCall struct {
 type shareStateAnswer struct {
 	state   locks.State
 	summary sharestate.Summary
-	found   bool // there is a summary
+	found   bool // the state exists, so the field summary is valid
 }
 
 // shareRetryPause is the pause before a coordinator is asked again.
 const shareRetryPause = 50 * time.Millisecond
 
-// callShareCoordinator sends a call to the broker that coordinates the key. While the coordinator changes it
-// tries again for some time.
+// callShareCoordinator sends a call to the broker that coordinates the key. If the coordinator is unavailable or moving, it
+// retries for a limited time.
 func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	if call.until.IsZero() {
 		call.until = time.Now().Add(shareStateTimeout / 2)
@@ -107,13 +107,13 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 	}
 }
 
-// readShareState reads what a group has processed of a partition that this broker leads.
+// readShareState reads a group's stored state for a partition that this broker leads.
 func (h *Handlers) readShareState(key sharestate.Key, leaderEpoch int32, done func(locks.State, error)) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupState, key: key, epoch: leaderEpoch,
 		done: func(a shareStateAnswer, err error) { done(a.state, shareStateError(err)) }})
 }
 
-// writeShareState stores what a group has processed of a partition that this broker leads.
+// writeShareState stores a change to a group's state for a partition that this broker leads.
 func (h *Handlers) writeShareState(key sharestate.Key, u sharestate.Update, done func(error)) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyWriteShareGroupState, key: key, update: u,
 		done: func(_ shareStateAnswer, err error) { done(shareStateError(err)) }})
@@ -188,7 +188,8 @@ func answerShareStates(calls []shareStateCall, response kmsg.Response, err error
 		switch list := outcomes[call.key]; {
 		case len(list) == 0:
 			call.done(shareStateAnswer{}, protocol.ErrUnknownServerError)
-		case call.api == protocol.KeyReadShareGroupStateSummary: // all calls ask the same
+		// All summary calls for a key are identical, so one answer serves them all.
+		case call.api == protocol.KeyReadShareGroupStateSummary:
 			call.done(list[0].answer, list[0].err)
 		case len(list) != waiting[call.key]:
 			call.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
@@ -200,7 +201,7 @@ func answerShareStates(calls []shareStateCall, response kmsg.Response, err error
 	}
 }
 
-// shareStateOutcome is what a response has for one partition.
+// shareStateOutcome is the result for one partition in a response.
 type shareStateOutcome struct {
 	answer shareStateAnswer
 	err    error

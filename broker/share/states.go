@@ -30,16 +30,16 @@ func (s storage) DeleteBefore(partition int32, offset int64) error {
 	return err
 }
 
-// shareStates is where the states of share groups are kept: here or at another broker that
-// coordinates them.
+// shareStates implements [group.ShareStates]. It sends each operation to the share coordinator, which may be on this broker
+// or on another one.
 type shareStates struct{ h *Handlers }
 
-// shareStateTimeout bounds how long a change of a state is waited for.
+// shareStateTimeout is the longest wait for a change of a share state.
 const shareStateTimeout = 10 * time.Second
 
 // Initialize creates or resets states, each at the offset where the group should start; see group.ShareStates.
 func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.SharedPartition, done func([]error)) {
-	go func() { // the topic may have to be made first
+	go func() { // use a goroutine, because the internal topic may have to be created first
 		ctx, cancel := context.WithTimeout(s.h.Done, shareStateTimeout)
 		defer cancel()
 		err := s.h.opts.EnsureTopic(ctx, sharestate.Topic)
@@ -111,7 +111,8 @@ func (s shareStates) each(partitions []group.SharedPartition, f func(p *group.Sh
 	}()
 }
 
-// shareResetOffset finds where a share group begins to read a partition of which it has no offset.
+// shareResetOffset finds the offset at which a share group starts to read a partition for which it has no offset yet,
+// according to share.auto.offset.reset.
 func (h *Handlers) shareResetOffset(groupID string, tp protocol.TopicPartition, done func(int64, error)) {
 	settings := h.GroupSettings(groupID)
 	search := peers.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: done}

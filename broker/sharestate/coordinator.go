@@ -12,7 +12,7 @@ import (
 // Topic is the internal topic that holds the state of share groups.
 const Topic = "__share_group_state"
 
-// Storage is the broker's side of __share_group_state.
+// Storage gives the coordinator access to __share_group_state.
 type Storage interface {
 	coordinator.Storage
 

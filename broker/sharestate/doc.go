@@ -1,9 +1,10 @@
 // Package sharestate is the share coordinator (KIP-932): it keeps what the share groups have
 // processed, in the internal topic __share_group_state, in Apache Kafka's record schemas.
 //
-// A [Key] identifies the state of one group in one partition. A [Coordinator] holds one broker's share of all states: it has
-// one shard for each partition of the topic that this broker leads. The Java hash code of a key selects its partition. The
-// leader of a partition that a share group consumes reads the state from here and writes its changes back.
+// A [Key] identifies the state of one group in one partition. A [Coordinator] holds the states that one broker is
+// responsible for: it has one shard for each partition of __share_group_state that this broker leads. The Java hash code of
+// a key selects that partition. The leader of a partition that a share group consumes reads the state from here and writes
+// its changes back.
 //
 // A request changes the state in memory first, and is answered when its records and all earlier ones are replicated. If they
 // cannot be written, the state is reloaded from the log.

@@ -33,8 +33,8 @@ func (m snapshotOffsets) oldest(next int64) int64 {
 }
 
 // removeOrphans removes the states of topics that were deleted while the partition had no coordinator. Otherwise deleteOld
-// would write these states again and again, for ever. The metadata may be a moment older than the states, so a topic counts as
-// deleted only when two runs in a row have not found it.
+// would keep writing new snapshots of these states forever. The metadata may be slightly older than the states, so a topic
+// counts as deleted only when two runs in a row have not found it.
 func (s *shard) removeOrphans() actions {
 	missing, gone := topicsDeleted{}, topicsDeleted{}
 	for k := range s.states {
@@ -51,9 +51,9 @@ func (s *shard) removeOrphans() actions {
 	return s.removeTopics(gone)
 }
 
-// deleteOld deletes the records before the oldest snapshot that is still needed. A state that has not changed for a
-// long time has an old snapshot, which keeps all records after it. So a new snapshot of such a state is written, and
-// the next run can delete more.
+// deleteOld deletes the records before the oldest snapshot that is still needed. A state that has not changed for a long
+// time has an old snapshot, which prevents the deletion of all later records. So deleteOld writes a new snapshot of such a
+// state, and the next run can delete more.
 func (s *shard) deleteOld() actions {
 	var renewed []change
 	nowMs, old := time.Now().UnixMilli(), s.next-snapshotEvery-2*int64(len(s.states))

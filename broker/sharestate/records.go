@@ -12,7 +12,7 @@ import (
 // Versions of record keys in __share_group_state.
 const (
 	keySnapshot int16 = 0 // the whole state
-	keyUpdate   int16 = 1 // what has changed since the record before
+	keyUpdate   int16 = 1 // the changes since the previous record
 )
 
 // record is a key and a value; a nil value is a tombstone.
@@ -100,7 +100,7 @@ func (m states) apply(keyBytes, value []byte) error {
 	}
 	s := m[k]
 	if s == nil {
-		return nil // its snapshot is gone, and so is the group
+		return nil // an update without a snapshot belongs to a state that was deleted
 	}
 	r.Int32() // the snapshot epoch
 	u := Update{LeaderEpoch: r.Int32(), Write: locks.Write{StartOffset: r.Int64()}}

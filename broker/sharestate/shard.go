@@ -18,7 +18,7 @@ type shard struct {
 
 	states    states
 	unwritten int             // the number of changes whose write has not completed
-	snapshots snapshotOffsets // of the log
+	snapshots snapshotOffsets // the log offset of each state's newest snapshot
 	next      int64           // the offset after the newest record
 	missing   topicsDeleted   // topics that the last run of removeOrphans did not find
 }
@@ -33,7 +33,7 @@ type (
 	}
 	// topicsDeleted removes the states of topics.
 	topicsDeleted map[protocol.UUID]struct{}
-	// pruneEvent deletes what is not needed any more.
+	// pruneEvent deletes orphaned states and the records that are no longer needed.
 	pruneEvent struct{}
 )
 

@@ -33,7 +33,8 @@ func ParseKey(s string) (Key, bool) {
 	return Key{Group: s[:topicAt], Topic: topic, Partition: int32(partition)}, err == nil && err2 == nil && partition >= 0
 }
 
-// Update is a change of what is stored. StateEpoch and LeaderEpoch are those that its sender knows.
+// Update is a change to a stored state. StateEpoch and LeaderEpoch are the epochs that the sender knows; the update is
+// rejected if either is stale.
 type Update struct {
 	locks.Write
 	StateEpoch, LeaderEpoch int32
@@ -43,11 +44,11 @@ type Update struct {
 type Summary struct {
 	StateEpoch, LeaderEpoch int32
 	StartOffset             int64
-	Finished                int32 // -1: unknown
+	Finished                int32 // how many offsets at or above StartOffset are finished; -1 if unknown
 }
 
-// states are the states in one partition of the topic. This is a pure core: its methods return the records to write,
-// and do not write themselves.
+// states holds the states in one partition of __share_group_state. Its methods do no I/O: they return the records that the
+// caller must write.
 type states map[Key]*state
 
 type state struct {
@@ -58,7 +59,7 @@ type state struct {
 	finished      int32
 	createdMs     int64
 	batches       []locks.Batch // in the order of their offsets, without overlaps
-	updates       int           // since the newest snapshot
+	updates       int           // the number of update records since the newest snapshot
 }
 
 // snapshotEvery is how many updates are written between two snapshots. It is Apache Kafka's default.

@@ -9,8 +9,8 @@ type addEvent struct {
 	producerID    int64
 	producerEpoch int16
 	partitions    []protocol.TopicPartition
-	clientVersion int16 // transaction version
-	verify        bool  // add nothing
+	clientVersion int16 // the client's transaction version (KIP-890)
+	verify        bool  // only check that the partitions are in the transaction; do not add them
 	// If patient is set, the event waits while the previous transaction is being completed. Otherwise it is answered with
 	// CONCURRENT_TRANSACTIONS, and the client retries.
 	patient bool
@@ -19,7 +19,7 @@ type addEvent struct {
 	reply func(code protocol.ErrorCode, missing []protocol.TopicPartition)
 }
 
-// deferredAdd is an addEvent that waits.
+// deferredAdd is an addEvent that waits for a write or for the previous transaction to complete.
 type deferredAdd struct {
 	addEvent
 	sinceMs int64

@@ -10,8 +10,8 @@ import (
 // noID means that there is no producer id, or no epoch.
 const noID = -1
 
-// lastEpoch is the highest epoch that a producer can get. The one after it is reserved for the marker of its last
-// transaction. After that the producer gets a new producer id.
+// lastEpoch is the highest epoch that a producer can get. The next higher epoch is reserved for the marker of the producer's
+// last transaction. After that transaction the producer gets a new producer id.
 const lastEpoch = math.MaxInt16 - 1
 
 // epochBump is the first transaction version (KIP-890) in which every end of a transaction raises the producer's
@@ -53,14 +53,14 @@ type transaction struct {
 	id string
 	idState
 
-	// Invariant: while writing is true, a record of this id is being written and nothing else is decided for it.
-	// deferred are events that wait for the end of the write, or for the markers.
+	// Invariant: while the field writing is true, a record of this id is being written and nothing else is decided for it.
+	// The field deferred holds the events that wait for the end of the write, or for the markers.
 	writing  bool
 	deferred []deferredAdd
 
 	decision int64        // sequence number of the decision (core.decisions) that the markers belong to
 	unmarked partitionSet // partitions of a prepared transaction whose marker is not written yet
-	failed   partitionSet // the part of unmarked whose marker failed and will be sent again
+	failed   partitionSet // the subset of the field unmarked whose marker failed and will be sent again
 }
 
 // core holds the transactional ids of one partition of __transaction_state. It makes decisions but has no side effects: step
@@ -73,7 +73,7 @@ type core struct {
 	decisions        int64
 	unloaded         bool
 
-	nowMs int64 // of the running step
+	nowMs int64 // the time of the event that step is processing
 	out   actions
 }
 
@@ -102,12 +102,12 @@ type markers struct {
 
 // These events are not requests. The events for requests are declared next to their handlers.
 type (
-	// writtenEvent brings the outcome of a write.
+	// writtenEvent reports the outcome of a write.
 	writtenEvent struct {
 		write *write
 		code  protocol.ErrorCode
 	}
-	// markedEvent brings the outcome of one marker.
+	// markedEvent reports the outcome of writing a marker to one partition.
 	markedEvent struct {
 		id        string
 		decision  int64
@@ -116,9 +116,9 @@ type (
 	}
 	// retryEvent sends the markers again that could not be written.
 	retryEvent struct{}
-	// timeoutsEvent looks for transactions that are open for too long.
+	// timeoutsEvent aborts the transactions that have exceeded their timeout.
 	timeoutsEvent struct{}
-	// timeOutEvent treats one transaction as open for too long.
+	// timeOutEvent aborts one transaction as if it had exceeded its timeout.
 	timeOutEvent struct{ id string }
 	// expireEvent removes the transactional ids that have not been used for a long time.
 	expireEvent struct{}
@@ -173,8 +173,8 @@ func (c *core) handle(event any) {
 
 func (c *core) reply(f func()) { c.out.replies = append(c.out.replies, f) }
 
-// write stores next as the new state of the transactional id. The state takes effect when the record is replicated; if the
-// write fails, the old state remains. The callback then receives the outcome.
+// write stores the argument next as the new state of the transactional id. The state takes effect when the record is
+// replicated; if the write fails, the old state remains. In both cases the callback receives the outcome.
 func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)) {
 	next.lastUpdateMs = c.nowMs
 	t.writing = true

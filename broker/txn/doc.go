@@ -2,9 +2,10 @@
 // partitions a transaction has written to, decides whether it commits or aborts, and then writes this outcome as a
 // marker to each of these partitions.
 //
-// A [Coordinator] has the transactional ids whose partition of __transaction_state this broker leads. Package coordinator
-// loads these partitions and writes their records. For each partition a pure core decides: it gets an event and the time, and
-// returns records to write, markers to send and answers. It has no goroutine, clock or I/O, so the simulation can drive it too.
+// A [Coordinator] manages the transactional ids whose partition of __transaction_state this broker leads. Package
+// coordinator loads these partitions and writes their records. For each partition, a pure state machine, the core, makes all
+// decisions: it takes an event and the time, and returns records to write, markers to send and answers. It has no goroutine,
+// clock or I/O, so a simulation test can drive it too.
 //
 // A decision is written to __transaction_state, in Apache Kafka's record schemas, and replicated before the producer
 // is answered and before a marker is sent. Each marker is sent again until it has been written; only then can the

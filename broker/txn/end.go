@@ -9,7 +9,7 @@ type endEvent struct {
 	producerEpoch int16
 	commit        bool
 	clientVersion int16 // transaction version
-	fresh         int64 // as in initEvent
+	fresh         int64 // an unused producer id, or -1; see initEvent.fresh
 	reply         func(producerResult)
 }
 
@@ -78,7 +78,7 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 			answer(refused(protocol.ErrInvalidTxnState))
 			return
 		}
-		c.prepare(t, e, answer) // nothing is open, and the producer gets its new epoch all the same
+		c.prepare(t, e, answer) // no transaction is open, but the producer still gets a new epoch
 	default:
 		answer(refused(protocol.ErrProducerFenced))
 	}
@@ -226,7 +226,7 @@ func (c *core) retry() {
 	}
 }
 
-// complete writes that every partition has its marker. After that the next transaction can begin.
+// complete writes the Complete state, once every partition has its marker. After that the next transaction can begin.
 func (c *core) complete(t *transaction) {
 	next := t.idState
 	next.state, next.partitions = t.state.completed(), nil
@@ -258,7 +258,7 @@ func (c *core) timeOut(t *transaction) {
 	}
 }
 
-// expire forgets the transactional ids that have not been used for long.
+// expire removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
 func (c *core) expire() {
 	for _, t := range c.transactions {
 		if t.writing || t.state != Empty && !t.state.isCompleted() || c.nowMs-t.lastUpdateMs <= c.cfg.IDExpiration.Milliseconds() {

@@ -15,9 +15,9 @@ import (
 // producerIDs hands out producer ids from blocks that the store reserves for this broker.
 type producerIDs struct {
 	*request.Context
-	epoch func() int64 // of this broker's registration
+	epoch func() int64 // returns the broker epoch
 
-	turn chan struct{} // a lock for next and end: it holds one element while a goroutine uses them
+	turn chan struct{} // a lock for the two fields below: it holds one element while a goroutine uses them
 	next int64
 	end  int64
 }
@@ -29,8 +29,8 @@ func newProducerIDs(c *request.Context, epoch func() int64) *producerIDs {
 // producerIDPatience is how long a producer waits for an id while the controller is unavailable.
 const producerIDPatience = 30 * time.Second
 
-// take returns a producer id that has never been used. Every error includes COORDINATOR_LOAD_IN_PROGRESS, whatever
-// the reason: older Java clients retry after it and give up after most others.
+// take returns a producer id that has never been used. Every error wraps COORDINATOR_LOAD_IN_PROGRESS, whatever the cause,
+// because older Java clients retry after this code and give up after most others.
 func (p *producerIDs) take(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, producerIDPatience)
 	defer cancel()
@@ -73,7 +73,7 @@ func (h *Handlers) HandleInitProducerID(r *server.Request) {
 
 func (h *Handlers) initProducerID(r *server.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
 	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Refused() && h.DecideAny(r, acl.Write, acl.TopicResource).Refused() &&
-		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize reports the denial
+		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize also records the denial
 		return -1, -1, protocol.ErrClusterAuthorizationFailed
 	}
 	if (req.ProducerID == -1) != (req.ProducerEpoch == -1) {

@@ -42,10 +42,10 @@ func (h *Handlers) initTransactionalProducer(r *server.Request, req *kmsg.InitPr
 	h.coordinator.InitProducerID(r.Context(), id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, answer)
 }
 
-// HandleAddPartitionsToTxn, key 24, v0-v5 (KIP-98, KIP-890): add partitions to a transaction.
-// Up to v3 it comes from clients and needs Write on the transactional id and on each topic.
-// Later versions come from brokers, which may also only verify, and need ClusterAction. Some clients send
-// them too, and need what they would need for v3.
+// HandleAddPartitionsToTxn, key 24, v0-v5 (KIP-98, KIP-890): add partitions to a transaction. Up to v3 the request comes
+// from clients and needs Write on the transactional id and on each topic. Later versions come from brokers and need
+// ClusterAction; they can also just verify that partitions are in the transaction. Some clients send these versions too, and
+// then need the same rights as for v3.
 func (h *Handlers) HandleAddPartitionsToTxn(r *server.Request) {
 	req := r.Msg.(*kmsg.AddPartitionsToTxnRequest)
 	if r.Version >= firstForBrokers {
@@ -102,7 +102,7 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *server.Request) {
 	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { all(code) })
 }
 
-// addPartitionsForBrokers answers the brokers that lead the partitions of transactions.
+// addPartitionsForBrokers serves v4 and later, which a partition leader sends before it appends a transactional batch.
 func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddPartitionsToTxnRequest) {
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	if !h.mayAddPartitions(r, req.Transactions) {
@@ -117,7 +117,8 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 		asked, out := &req.Transactions[i], &resp.Transactions[i]
 		out.TransactionalID = asked.TransactionalID
 		var partitions []protocol.TopicPartition
-		// A partition is unknown here, although its leader may already know it. A marker could not be written to it.
+		// The flag below is set if this broker does not know one of the partitions, although the partition's leader may
+		// already know it. Such a partition must not be added, because its marker could not be written.
 		unknown := false
 		for _, t := range asked.Topics {
 			topic := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
@@ -163,9 +164,9 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 	left()
 }
 
-// mayAddPartitions reports whether the sender of v4 or later may do ClusterAction or, if not, has the permissions
-// that v3 would need. Apache Kafka refuses the latter if it has an authorizer. But with a cluster secret no client
-// may do ClusterAction, so clients that send these versions could not use transactions at all.
+// mayAddPartitions reports whether the sender of a request of v4 or later has ClusterAction or, failing that, the rights
+// that v3 would need. With an authorizer, Apache Kafka accepts only ClusterAction. Here, if a cluster secret is configured,
+// no client can have ClusterAction, so clients that send these versions could otherwise not use transactions at all.
 func (h *Handlers) mayAddPartitions(r *server.Request, transactions []kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
 		return true
@@ -186,7 +187,7 @@ func (h *Handlers) mayAddPartitions(r *server.Request, transactions []kmsg.AddPa
 	return true
 }
 
-// isOfBroker reports whether only a broker has a reason to send this: it verifies a transaction, or adds a partition
+// isOfBroker reports whether only a broker has a reason to send this entry: the entry is verify-only, or it adds a partition
 // of an internal topic.
 func isOfBroker(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })

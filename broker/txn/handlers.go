@@ -50,7 +50,7 @@ func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 // Coordinator returns the coordinator.
 func (h *Handlers) Coordinator() *Coordinator { return h.coordinator }
 
-// Close stops the coordinator, and requests to other brokers.
+// Close stops the coordinator and the sending of requests to other brokers.
 func (h *Handlers) Close() {
 	h.coordinator.Close()
 	h.markers.Close()
@@ -71,9 +71,10 @@ func (s storage) Load(ctx context.Context, partition int32, fn func(batch []byte
 // awaitImageMaxPause is the longest polling interval of awaitImage, and so the longest that it can needlessly delay a load.
 const awaitImageMaxPause = 50 * time.Millisecond
 
-// awaitImage waits until the published metadata image includes the leadership that the coordinator was told of. The
-// coordinator is told first, and the older image may lack a partition of a transaction. The coordinator would then
-// treat the partition as deleted and not write its marker, and the transaction would stay open there for ever.
+// awaitImage waits until the published metadata image includes the leadership that the coordinator was notified of. The
+// notification comes before the image is published, and the older image may lack a partition of a transaction. The
+// coordinator would then treat the partition as deleted and not write its marker, and the transaction would stay open there
+// forever.
 //
 // A subscription would not help: subscribers are called before the image is current, and each new one starts by comparing
 // the whole image. So awaitImage polls, with exponential backoff.

@@ -24,9 +24,9 @@ func refused(code protocol.ErrorCode) producerResult {
 	return producerResult{code: code, producerID: noID, producerEpoch: noID}
 }
 
-// initProducerID starts a new session of a transactional producer. The previous producer with this transactional id
-// is fenced by a higher epoch. If it has left a transaction open, that is aborted first: the new producer gets
-// CONCURRENT_TRANSACTIONS and asks again until the markers are written.
+// initProducerID starts a new session of a transactional producer. The previous producer with this transactional id is
+// fenced by a higher epoch. If it has left a transaction open, that transaction is aborted first: the new producer gets
+// CONCURRENT_TRANSACTIONS and retries until the markers are written.
 func (c *core) initProducerID(e initEvent) {
 	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	if c.unloaded {
@@ -71,7 +71,7 @@ func (t *transaction) hasProducer(producerID int64, epoch int16) bool {
 	return producerID == t.producerID || producerID == t.previousProducerID && epoch >= lastEpoch && epoch == t.lastEpoch
 }
 
-// startProducer gives the producer its epoch. No transaction is open.
+// startProducer gives the producer its epoch. It must be called only while no transaction is open.
 func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerResult)) {
 	next := t.idState
 	next.state, next.partitions, next.startMs, next.timeoutMs = Empty, nil, -1, e.timeoutMs

@@ -58,8 +58,8 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 // verificationTimeout is how long a write waits for the previous transaction to complete, and for the coordinator to answer.
 const verificationTimeout = 2 * time.Second
 
-// Verify finds out whether the partitions may be written to. It calls done once, within
-// verificationTimeout.
+// Verify checks with the transaction's coordinator whether the producer may write to the partitions. From transaction
+// version 2 on, it also adds them to the transaction. It calls done once, within verificationTimeout.
 func (h *Handlers) Verify(w Write, partitions []protocol.TopicPartition, done func(code protocol.ErrorCode, missing []protocol.TopicPartition)) {
 	var answered atomic.Bool
 	answer := func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
@@ -67,7 +67,7 @@ func (h *Handlers) Verify(w Write, partitions []protocol.TopicPartition, done fu
 			return
 		}
 		if code == protocol.ErrProducerFenced {
-			code = protocol.ErrInvalidProducerEpoch // from which a producer can recover
+			code = protocol.ErrInvalidProducerEpoch // a producer can recover from this code, unlike from PRODUCER_FENCED
 		}
 		done(code, missing)
 	}

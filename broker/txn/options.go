@@ -13,8 +13,8 @@ import (
 // StateTopic is the internal topic that holds transactional ids and their transactions.
 const StateTopic = "__transaction_state"
 
-// Config is the part of the broker's configuration that transactions obey. The zero value
-// of each field means Kafka's default.
+// Config is the part of the broker's configuration that applies to transactions. The zero value of each field means Kafka's
+// default. The comments give the name of the setting and its default.
 type Config struct {
 	MaxTimeout            time.Duration // transaction.max.timeout.ms; 15 min
 	IDExpiration          time.Duration // transactional.id.expiration.ms; 7 days
@@ -38,8 +38,10 @@ func setDefault(v *time.Duration, d time.Duration) {
 
 // Options of a [Coordinator]. Storage, Markers and ProducerID are required.
 type Options struct {
-	Config  Config
-	Storage coordinator.Storage // of __transaction_state. It must not have a timeout: a decision that may be in the log must not be taken again the other way
+	Config Config
+	// Storage holds __transaction_state. Its appends must not time out: a decision that timed out may still be in the log,
+	// and must not be replaced by the opposite decision.
+	Storage coordinator.Storage
 	Markers MarkerWriter
 	// ProducerID returns a producer id that has never been used. It may block.
 	ProducerID func(context.Context) (int64, error)
@@ -47,19 +49,18 @@ type Options struct {
 	Clock      *clock.Clock // default: the system clock
 }
 
-// Marker says in a partition how a producer's transaction has ended.
+// Marker is the record that tells a partition whether a producer's transaction has committed or aborted.
 type Marker struct {
 	ProducerID         int64
 	ProducerEpoch      int16
 	Commit             bool
 	CoordinatorEpoch   int32
-	TransactionVersion int16 // from 2 on the epoch is higher than that of the transaction's batches
+	TransactionVersion int16 // from version 2 on, ProducerEpoch is higher than the epoch of the transaction's batches
 }
 
 // MarkerWriter writes markers, here or on the brokers that lead the partitions.
 type MarkerWriter interface {
-	// WriteMarker calls done exactly once, maybe before it returns: with nil when the marker
-	// is replicated, or when there is no such partition any more. After an error it is called
-	// again for the same marker.
+	// WriteMarker calls done exactly once, possibly before it returns. The error is nil when the marker is replicated, or if
+	// the partition no longer exists. After an error, the coordinator calls WriteMarker again for the same marker.
 	WriteMarker(partition protocol.TopicPartition, marker Marker, done func(error))
 }

@@ -33,7 +33,7 @@ func appendKey(dst []byte, id string) []byte {
 	return protocol.AppendString(dst, false, id)
 }
 
-// parseKey reads a key; known is false for one of another kind, which is left alone.
+// parseKey reads a record key. The result known is false if the key has another version than keyTransaction.
 func parseKey(b []byte) (id string, known bool, err error) {
 	r := protocol.NewReader(b)
 	if version := r.Int16(); version != keyTransaction {

@@ -60,7 +60,7 @@ func answerMarkers(items []remoteMarker, response kmsg.Response, err error) {
 		case !ok:
 			item.done(protocol.ErrUnknownServerError)
 		case code == protocol.ErrUnsupportedForMessageFormat, code == protocol.ErrUnsupportedVersion:
-			item.done(nil) // the partition takes no transactions: nothing can be open there
+			item.done(nil) // the partition does not support transactions, so none can be open there
 		case code != protocol.None:
 			item.done(code)
 		default:
@@ -147,9 +147,9 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 	}
 }
 
-// verificationOutcome returns the error that an answer has for the partitions, or the partitions that are not in the
-// transaction. If a request asks several times about the same transaction, Apache Kafka's coordinator answers only
-// the last question, and puts this answer in the place of each.
+// verificationOutcome extracts from an answer either an error, or the partitions that are not in the transaction. An answer
+// may not cover the requested partitions: if a request has several entries for the same transaction, Apache Kafka's
+// coordinator answers only the last entry, and repeats that answer for each of them.
 func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
 	answered := map[protocol.TopicPartition]bool{}
 	for _, t := range answer.Topics {
@@ -159,7 +159,8 @@ func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, ask
 			case protocol.None:
 			case protocol.ErrTransactionAbortable, protocol.ErrInvalidTxnState:
 				missing = append(missing, protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
-			case protocol.ErrUnknownTopicOrPartition, protocol.ErrOperationNotAttempted: // the coordinator has yet to hear of a new partition
+			// The coordinator does not know a new partition yet.
+			case protocol.ErrUnknownTopicOrPartition, protocol.ErrOperationNotAttempted:
 				return protocol.ErrCoordinatorNotAvailable, nil
 			default:
 				return c, nil
@@ -174,7 +175,7 @@ func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, ask
 	return protocol.None, missing
 }
 
-// verifyRemotely asks the broker that coordinates the transaction now.
+// verifyRemotely sends the verification to the broker that currently coordinates the transaction.
 func (h *Handlers) verifyRemotely(v remoteVerification) {
 	partition, ok := h.coordinator.PartitionFor(v.ID)
 	p := h.Image().Partition(protocol.TopicPartition{Topic: StateTopic, Partition: partition})

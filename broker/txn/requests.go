@@ -12,7 +12,7 @@ type Producer struct {
 	Epoch int16
 }
 
-// NoProducer stands for a producer that has no id yet.
+// NoProducer is the value for a producer that has no id yet.
 var NoProducer = Producer{ID: noID, Epoch: noID}
 
 // InitProducerID serves InitProducerId with a transactional id. current is the id and epoch that the producer already
@@ -55,7 +55,8 @@ func (c *Coordinator) withProducerID(ctx context.Context, id string, done func(P
 			answer(r)
 			return
 		}
-		running := c.Go(func(closed context.Context) { // taking an id may block, and this function must not
+		// Use a goroutine, because allocating an id may block and this callback must not.
+		running := c.Go(func(closed context.Context) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(closed, cancel)()
@@ -85,14 +86,14 @@ type Partitions struct {
 	Producer           Producer
 	Partitions         []protocol.TopicPartition
 	TransactionVersion int16 // of the client, see EndTxn
-	Verify             bool  // add nothing
+	Verify             bool  // only check that the partitions are in the transaction; do not add them
 	// Wait delays the answer until the previous transaction is complete. Without it, the answer during that time is
 	// CONCURRENT_TRANSACTIONS.
 	Wait bool
 }
 
 // AddPartitions adds partitions to a transaction or verifies that they are in it. If a verification completes without an
-// error, done receives in missing the partitions that are not in the transaction.
+// error, the second argument of done lists the partitions that are not in the transaction.
 func (c *Coordinator) AddPartitions(p Partitions, done func(code protocol.ErrorCode, missing []protocol.TopicPartition)) {
 	if p.TransactionalID == "" {
 		done(protocol.ErrInvalidRequest, nil)
@@ -124,7 +125,7 @@ func (t *transaction) describe() Description {
 	}
 }
 
-// Describe describes a transactional id; one that is not known is TRANSACTIONAL_ID_NOT_FOUND.
+// Describe describes a transactional id. It returns TRANSACTIONAL_ID_NOT_FOUND if the id is unknown.
 func (c *Coordinator) Describe(id string) (Description, protocol.ErrorCode) {
 	if id == "" {
 		return Description{}, protocol.ErrInvalidRequest

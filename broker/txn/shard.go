@@ -72,7 +72,8 @@ func (w *write) AppendTo(b *protocol.BatchBuilder) error {
 // Transaction implements [coordinator.Write].
 func (w *write) Transaction() *coordinator.Transaction { return nil }
 
-// send sends a marker to partitions. One that cannot be written is sent again, for as long as its partition has no leader.
+// send sends a marker to each of its partitions and reports every outcome to the core, which retries the markers that
+// failed.
 func (s *shard) send(m markers) {
 	for _, p := range m.partitions.all() {
 		s.coordinator.markers.WriteMarker(p, m.marker, func(err error) {

@@ -39,7 +39,7 @@ func preparedFor(commit bool) State {
 	return PrepareAbort
 }
 
-// completed is the state after a prepared one.
+// completed returns the Complete state that follows the Prepare state s.
 func (s State) completed() State {
 	if s == PrepareCommit {
 		return CompleteCommit

@@ -1,6 +1,6 @@
 package txn
 
-// Write is a producer that is about to write to partitions in a transaction.
+// Write identifies a producer that is about to write to partitions in a transaction.
 type Write struct {
 	ID       string // the transactional id
 	Producer Producer

@@ -13,11 +13,11 @@ const (
 	Accept int8 = 1
 	Free   int8 = 2 // "release": to be delivered again
 	Reject int8 = 3
-	Renew  int8 = 4 // the lock begins anew
+	Renew  int8 = 4 // restarts the lock's timeout
 )
 
-// Acknowledgement says what a member has done with records. Types has one entry for all offsets
-// or one for each.
+// Acknowledgement says what a member has done with the records at the offsets First through Last. Types has either a single
+// entry that applies to all these offsets, or one entry per offset.
 type Acknowledgement struct {
 	First, Last int64
 	Types       []int8
@@ -132,8 +132,8 @@ func (p *Partition) checkHeld(member string, ranges []Range) error {
 	return nil
 }
 
-// Stored reports the outcome of a Write to the partition. If the Write has not been stored, the member still has the
-// records, as before its acknowledgement.
+// Stored tells the partition whether a Write was stored. If it was not, the member still holds the records, as it did before
+// its acknowledgement.
 func (p *Partition) Stored(w *Write, ok bool) {
 	if w.id == 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Limits are the settings of a group that a partition obeys.
+// Limits are the settings of a share group that apply to each of its partitions.
 type Limits struct {
 	Deliveries int16 // a record is archived after this many deliveries
 	Records    int64 // the maximum number of records that are acquired or waiting for redelivery
@@ -20,8 +20,9 @@ type Limits struct {
 //	                     → Archived       rejected, or delivered too often
 //	                     → Available      released, or the lock has expired
 //
-// Invariant: spans has all offsets from start up to end, in order and without gaps. All records below start are
-// finished (Acknowledged or Archived) or no longer in the log. Records from end on have not been delivered.
+// Invariant: the field spans covers all offsets in [start, end), in order and without gaps. All records below the start
+// offset are finished (Acknowledged or Archived) or no longer in the log. Records at or above the end offset have not been
+// delivered.
 type Partition struct {
 	start, end int64
 	spans      []span
@@ -34,8 +35,8 @@ type span struct {
 	state       DeliveryState
 	deliveries  int16
 
-	holder string // member that has acquired it
-	lockMs int64  // end of its lock
+	holder string // the member that has acquired the records
+	lockMs int64  // when their lock expires
 
 	// write, if not 0, is the id of the Write that must be stored before the span changes to the state in the field next.
 	write uint64
@@ -54,7 +55,7 @@ func (s *span) canJoin(next *span) bool {
 		s.state == next.state && s.deliveries == next.deliveries && s.holder == next.holder && s.lockMs == next.lockMs && s.next == next.next
 }
 
-// NewPartition returns a partition as it was stored. The state must have a start offset.
+// NewPartition rebuilds a partition from its stored state. The state must have a start offset.
 func NewPartition(s State) *Partition {
 	p := &Partition{start: s.StartOffset, end: s.StartOffset}
 	for _, b := range s.Batches {
@@ -127,7 +128,7 @@ func (p *Partition) Next(l Limits) (offset int64, ok bool) {
 	return p.end, p.unfinished() < l.Records
 }
 
-// part is the result of changing a part of a span.
+// part is the result of the callback of Partition.alter: the new value for a part of a span.
 type part struct {
 	span
 	// rest is how many offsets at the end of the part stay as they were.
@@ -190,7 +191,7 @@ func (p *Partition) alter(ranges []Range, f func(i int, s span) part) {
 	p.spans = slices.Replace(p.spans, from, to, out...)
 }
 
-// Range is the offsets of a record batch, or of records that are acknowledged.
+// Range is the offset range of a record batch, or of records that are acknowledged.
 type Range struct {
 	First, Last int64
 	// Skip is true for a record batch that has nothing for the group: a transaction marker, or records of an aborted
@@ -204,7 +205,7 @@ type Acquisition struct {
 	NowMs      int64
 	From       int64 // the offset at which the log was read, as returned by Next
 	MaxRecords int64
-	Exactly    bool  // no more than MaxRecords; else whole record batches
+	Exactly    bool  // acquire no more than MaxRecords; if false, whole record batches are acquired
 	BatchSize  int64 // a soft limit on the records in one Batch of the result
 }
 
@@ -338,7 +339,7 @@ func (p *Partition) takeBack(l Limits, which func(*span) bool) *Write {
 	return w
 }
 
-// afterRelease is the state of a record that a member did not process.
+// afterRelease returns the state of a record that is released after the given number of deliveries.
 func afterRelease(deliveries int16, l Limits) DeliveryState {
 	if deliveries >= l.Deliveries {
 		return Archived
@@ -371,8 +372,8 @@ func (p *Partition) LogStartsAt(offset int64) {
 	p.advance()
 }
 
-// LogEndsAt removes the offsets that the log has lost at its end, because other records will get them. It returns
-// what is to be stored, or nil.
+// LogEndsAt forgets the offsets at or above the given log end offset. It is used after the log has been truncated, because
+// new records will reuse these offsets. It returns the Write to store, or nil.
 func (p *Partition) LogEndsAt(offset int64) *Write {
 	if offset >= p.end || offset < p.start {
 		return nil

@@ -47,7 +47,7 @@ type Write struct {
 	StartOffset int64
 	Finished    int32 // how many offsets at or above StartOffset are finished
 	Batches     []Batch
-	Dead        []DeadLetters // dead letters to write before the state is stored
+	Dead        []DeadLetters // dead letters to write, if the group has a dead letter queue, before the state is stored
 
 	id uint64
 }
@@ -56,7 +56,7 @@ type Write struct {
 type DeadLetters struct {
 	First, Last int64
 	Deliveries  int16
-	Rejected    bool // by a member; else it was delivered too often
+	Rejected    bool // true if a member rejected the records, false if they were delivered too often
 }
 
 // Merge overlays the newer batches on the old ones, and drops offsets below start. It modifies neither slice.
