@@ -46,7 +46,8 @@ func (p *Partition[M, W]) load() {
 }
 
 // tryLoad reads the partition into a new machine, waits until everything that it read is replicated, and starts serving
-// requests. It releases its slot in Runtime.readers before that wait, which can last as long as other brokers are down.
+// requests. It releases its slot in the semaphore Runtime.readers before that wait, which can last as long as other brokers
+// are down.
 func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	r := p.runtime
 	m, epoch := r.opts.New(p), p.LeaderEpoch()
@@ -129,7 +130,7 @@ func (r *Runtime[M, W]) endLoad(keys int, err error) {
 	}
 }
 
-// loadNews counts what was loaded.
+// loadNews counts the partitions and keys that were loaded, for one log line.
 type loadNews struct{ partitions, keys int }
 
 // WaitLoaded blocks until every partition that this broker leads has been loaded or has failed to load. If ctx ends first,
@@ -170,7 +171,7 @@ func (r *Reader) Batch(batch []byte, fn func(*protocol.RecordBatch, *protocol.Re
 	r.Skip(err)
 }
 
-// Skip counts a record, unless err is nil.
+// Skip counts one record as skipped, unless err is nil.
 func (r *Reader) Skip(err error) {
 	if err == nil {
 		return

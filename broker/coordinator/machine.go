@@ -18,7 +18,7 @@ type Machine[W Write] interface {
 	Load(batch []byte) error
 	// Begin is called when everything that was loaded is replicated.
 	Begin() (Loaded, Actions[W])
-	// Step takes an event: a request, or a message from the rest of the broker.
+	// Step handles an event: a request, or a message from the rest of the broker.
 	Step(event any) Actions[W]
 	// Written receives the outcome of a write. If err is nil, offset is the offset of the write's first record. After
 	// [ErrResigned], the only further calls are Written for other writes, and Unload.
@@ -33,7 +33,7 @@ type Machine[W Write] interface {
 type Write interface {
 	// Size returns the number of records, and a bound on the bytes that they take in a batch; see [RecordBytes].
 	Size() (records, bytes int)
-	// AppendTo adds the records to a batch. It is called once, when the write is taken for an append.
+	// AppendTo adds the records to a batch. It is called once, when the write leaves the queue to be appended.
 	AppendTo(*protocol.BatchBuilder) error
 	// Transaction returns the transaction that the records belong to, or nil. Such records get a batch of their own, because a
 	// batch has only one producer.
@@ -46,25 +46,25 @@ type Transaction struct {
 	Verification any // proof that the partition is in the transaction; passed to the storage
 }
 
-// RecordBytes bounds what a record takes in a batch.
+// RecordBytes returns an upper bound on the size of a record in a batch.
 func RecordBytes(key, value []byte) int {
 	const overhead = 32
 	return overhead + len(key) + len(value)
 }
 
-// Actions are what a machine wants done.
+// Actions are the work that a machine asks the runtime to do.
 type Actions[W Write] struct {
 	Writes  []W
-	Effects []func() // such as the markers of a transaction; called one after the other, before the next append
-	Replies []func() // answers
+	Effects []func() // side effects, such as sending transaction markers; called in order, before the next append
+	Replies []func() // functions that answer requests
 	Reload  bool     // a failed write has made the state differ from the log: load the partition again
 }
 
 // Loaded describes what was read of a partition, for the log and the metrics.
 type Loaded struct {
-	Keys    int   // such as groups
+	Keys    int   // the number of keys loaded, such as groups or transactional ids
 	Skipped int64 // records that could not be read
-	Failure error // of the first of them
+	Failure error // the error for the first skipped record
 }
 
 // Storage is an internal topic.
@@ -72,7 +72,7 @@ type Storage interface {
 	// PartitionCount returns the number of partitions of the topic, 0 while it does not exist.
 	PartitionCount() int32
 
-	// MaxBatchBytes returns the size of the largest batch that the partition takes now.
+	// MaxBatchBytes returns the size of the largest batch that the partition currently accepts.
 	MaxBatchBytes(partition int32) int
 
 	// Load passes every batch of a partition that this broker leads to fn, from the log start offset to the log end offset,
@@ -92,14 +92,15 @@ type Storage interface {
 
 // Append is one batch for one partition.
 type Append struct {
-	Partition   int32
-	LeaderEpoch int32 // in which the coordinator decided; the storage refuses it in a later one
+	Partition int32
+	// The leader epoch in which the coordinator made its decision; the storage refuses the batch in a later epoch.
+	LeaderEpoch int32
 	// Batch may be empty. Append then only waits until everything in the partition is replicated. The storage may use the
 	// bytes until it calls done.
 	Batch   []byte
 	Timeout time.Duration // longest wait for replication; 0: as long as this broker leads the partition
 
-	// Verification is that of the [Transaction], if the batch belongs to one.
+	// Verification is copied from [Transaction], if the batch belongs to a transaction.
 	Verification any
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// status is whether a partition can answer.
+// status says whether a partition can serve requests.
 type status int8
 
 const (
@@ -34,7 +34,7 @@ type Partition[M Machine[W], W Write] struct {
 	status     status
 	machine    M     // Invariant: while active, all records that it was loaded from are replicated
 	hasMachine bool  // already set while waiting for that replication; see Look
-	deferred   []any // events that came while loading and must not be lost
+	deferred   []any // events that arrived while loading and must not be lost
 
 	queue     []W // writes that are not appended yet
 	inFlight  []W // writes in the batch that is being appended
@@ -70,8 +70,8 @@ func (p *Partition[M, W]) codeLocked() protocol.ErrorCode {
 	return protocol.ErrNotCoordinator
 }
 
-// Do sends an event to the machine, and does what the machine wants done. It returns an error code if the partition is not
-// active.
+// Do sends an event to the machine and carries out the actions that it returns. It returns an error code if the partition is
+// not active.
 func (p *Partition[M, W]) Do(event any) protocol.ErrorCode {
 	p.mu.Lock()
 	if code := p.codeLocked(); code != protocol.None {
@@ -163,11 +163,11 @@ func (p *Partition[M, W]) work() {
 	p.working = false
 }
 
-// roundLocked does what is queued now, and reports false if there is nothing to do.
+// roundLocked processes the actions that are currently queued. It returns false if there was nothing to do.
 //
-// The effects come first, then the next append, then the answers of the round before. If this broker has the only replica, an
-// append ends at once. The markers of a transaction and the record that completes it are then written before the producer is
-// answered, so its next transaction need not wait.
+// It runs the effects first, then the next append, and then the replies that were queued when the round began. If this
+// broker has the only replica, an append completes at once. With this order, the markers of a transaction and the record
+// that completes it are then written before the producer is answered, so its next transaction need not wait.
 func (p *Partition[M, W]) roundLocked() bool {
 	effects, replies := p.effects, p.replies
 	p.effects, p.replies = nil, nil
@@ -177,7 +177,7 @@ func (p *Partition[M, W]) roundLocked() bool {
 	return appended || len(effects)+len(replies) > 0
 }
 
-// unlocked calls functions without the lock.
+// unlocked releases p.mu, calls the functions, and locks p.mu again.
 func (p *Partition[M, W]) unlocked(list []func()) {
 	if len(list) > 0 {
 		p.mu.Unlock()
@@ -217,7 +217,7 @@ func (p *Partition[M, W]) appendLocked() bool {
 	return true
 }
 
-// takeLocked moves writes from the queue to inFlight and to the builder.
+// takeLocked moves the writes for the next batch from p.queue to p.inFlight, and adds their records to p.builder.
 func (p *Partition[M, W]) takeLocked(maxBytes int) (Append, error) {
 	opts := p.runtime.opts
 	size, n := protocol.BatchOverhead, 0
@@ -312,7 +312,7 @@ func (p *Partition[M, W]) forgetLocked(next status) {
 	p.queue, p.inFlight, p.effects = nil, nil, nil
 }
 
-// resign ends the partition, because this broker no longer leads it.
+// resign shuts the partition down and fails its waiting requests, because this broker no longer leads it.
 func (p *Partition[M, W]) resign() {
 	p.cancel()
 	var replies []func()

@@ -17,17 +17,17 @@ import (
 // Options of a [Runtime]. All but Codec, Timeout and Clock are required.
 type Options[M Machine[W], W Write] struct {
 	Topic   string
-	Keys    string // what the keys are, for the log: "groups"
+	Keys    string // the log attribute for the number of loaded keys, such as "groups"
 	Storage Storage
 	Logger  *slog.Logger
 	New     func(*Partition[M, W]) M // returns an empty machine
-	Codec   protocol.Codec           // of the records
+	Codec   protocol.Codec           // compresses the batches
 	Timeout time.Duration            // longest wait for the replication of a batch; 0: as long as this broker leads the partition
-	Clock   *clock.Clock             // of periodic events
+	Clock   *clock.Clock             // drives the periodic events
 }
 
-// Runtime has the partitions of an internal topic that this broker coordinates. Lock order: Runtime.mu, then Partition.mu.
-// Neither is held over a call of a [Storage], an effect or a reply.
+// Runtime manages the partitions of an internal topic that this broker coordinates. Lock order: Runtime.mu, then
+// Partition.mu. Neither is held during a call to a [Storage], an effect or a reply.
 type Runtime[M Machine[W], W Write] struct {
 	opts     Options[M, W]
 	ctx      context.Context // ends with Close
@@ -35,23 +35,23 @@ type Runtime[M Machine[W], W Write] struct {
 	running  sync.WaitGroup // loads and periodic events
 	readers  chan struct{}  // bounds how many partitions are read at the same time
 	stats    struct{ appends, appendsFailed, loads, loadsFailed, skipped atomic.Int64 }
-	failures Limiter // of writes
+	failures Limiter // limits the rate of warnings about failed writes
 
 	mu         sync.RWMutex
 	partitions map[int32]*Partition[M, W]
-	closed     bool          // Invariant: nothing is added to running after that
+	closed     bool          // Invariant: once it is set, no goroutine is added to the wait group above
 	loading    int           // attempts to load that are under way or about to begin
-	loaded     chan struct{} // closed while loading is 0
+	loaded     chan struct{} // closed whenever the counter above is 0
 	news       loadNews      // what was loaded since the count of attempts was last 0
 }
 
-// Stats are counters since the start, and the number of partitions now.
+// Stats holds counters since the runtime was created, and the current numbers of partitions.
 type Stats struct {
 	Appends        int64 // batches
 	AppendsFailed  int64
 	Loads          int64 // partitions loaded
 	LoadsFailed    int64
-	RecordsSkipped int64 // at loads, because they could not be read
+	RecordsSkipped int64 // records that could not be read while loading
 
 	PartitionsLed     int
 	PartitionsLoading int
@@ -68,7 +68,7 @@ func New[M Machine[W], W Write](opts Options[M, W]) *Runtime[M, W] {
 	return r
 }
 
-// Close answers all requests that wait with NOT_COORDINATOR.
+// Close answers all waiting requests with NOT_COORDINATOR, and waits for the runtime's goroutines to end.
 func (r *Runtime[M, W]) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -82,7 +82,8 @@ func (r *Runtime[M, W]) Close() {
 	r.running.Wait()
 }
 
-// Go runs f in a goroutine that Close waits for. f has to return when ctx ends. It reports false after Close.
+// Go runs f in a goroutine that Close waits for. f must return when ctx ends. After Close, Go does not run f and returns
+// false.
 func (r *Runtime[M, W]) Go(f func(ctx context.Context)) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -115,7 +116,7 @@ func (r *Runtime[M, W]) Every(interval time.Duration, event any) {
 	})
 }
 
-// Idle reports whether all partitions are loaded and have written all that their machines wanted written. Tests wait for it.
+// Idle reports whether all partitions are loaded and have no pending writes or effects. Tests wait for this condition.
 func (r *Runtime[M, W]) Idle() bool {
 	return !slices.ContainsFunc(r.Partitions(), func(p *Partition[M, W]) bool {
 		p.mu.Lock()

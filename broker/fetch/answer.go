@@ -80,8 +80,8 @@ func (f *fetch) answerPartitions() (bytes int64) {
 	return bytes
 }
 
-// overQuota charges the answer to the client's fetch quota. It reports true if the client has to wait first. Then it
-// charges nothing, and the answer must not have any records.
+// overQuota charges the size of the answer to the client's fetch quota. It returns true if the client must be throttled
+// first. In that case nothing is charged, and the answer must not contain any records.
 func (f *fetch) overQuota() bool {
 	if f.replica || !f.h.Quotas.Limits().Any(quota.Fetch) {
 		return false
@@ -138,7 +138,7 @@ func (f *fetch) encode() {
 	r := f.r
 	f.resp.ThrottleMs = request.ThrottleMs(r)
 	encoded, gaps, err := f.resp.AppendFrame(r.Encoded[:0], f.gaps[:0], r.Version, r.CorrelationID)
-	// Do not reuse a fetch that has waited: a timer or a waker may still refer to it.
+	// Do not reuse a fetch that has waited: a timer or a wake-up callback may still refer to it.
 	parked := f.waiter != nil
 	if err != nil {
 		f.dropRegions()

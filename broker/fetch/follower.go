@@ -13,7 +13,7 @@ import (
 )
 
 // earlyFollowerHold is how long a follower's fetch waits if it names a leader epoch that this broker does not know yet. If
-// this broker refused it, Apache's follower would try again only after a second.
+// this broker refused the fetch at once, an Apache Kafka follower would back off for a whole second.
 const earlyFollowerHold = 100 * time.Millisecond
 
 // rackAwareSelector sends consumers to a replica in their own rack (KIP-392).
@@ -101,8 +101,8 @@ func describeOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.HighWatermark(), l.LastStableOffset(), l.LogStartOffset()
 }
 
-// isHurried reports whether a follower's fetch must stop waiting because this broker has just become a leader. See
-// hurriedWait.
+// isHurried reports whether a follower's fetch must stop waiting because this broker has just become the leader of a
+// partition, which the follower can add only in its next request. See hurriedWait.
 func (f *fetch) isHurried() bool {
 	now := time.Now()
 	return now.UnixNano() < f.h.hurryUntil.Load() && now.Sub(f.r.Received) >= hurriedWait
@@ -130,8 +130,8 @@ func (f *fetch) createSession(usesIDs bool) {
 // isFed reports whether the session has a feed. If so, the fetch reads only the partitions that have changed.
 func (f *fetch) isFed() bool { return f.session != nil && f.session.feed != nil }
 
-// feed adds a partition to the session's feed. If this broker does not host the partition, feed adds it to
-// session.unhosted, and addHosted tries again. The session's lock is held.
+// feed adds a partition to the session's feed. If this broker does not host the partition, the partition goes into
+// session.unhosted instead, and addHosted tries again later. The caller must hold the session's lock.
 func (f *fetch) feed(p *sessionPartition) {
 	p.read = f.session.reads
 	name := p.name
@@ -159,7 +159,8 @@ func (f *fetch) feed(p *sessionPartition) {
 	f.session.unhosted[p] = struct{}{}
 }
 
-// addHosted adds the partitions of session.unhosted that this broker hosts now. The session's lock is held.
+// addHosted adds those partitions of session.unhosted that this broker now hosts to the feed and to the fetch. The caller
+// must hold the session's lock.
 func (f *fetch) addHosted() {
 	for p := range f.session.unhosted {
 		if e := f.session.partitions[p.key]; e == nil || e.Value.(*sessionPartition) != p {
@@ -172,7 +173,8 @@ func (f *fetch) addHosted() {
 	}
 }
 
-// chooseForFollower adds the partitions that have changed to those that the request names. The session's lock is held.
+// chooseForFollower selects the partitions that a follower's incremental fetch reads: those that the request names, and
+// those that have changed. The caller must hold the session's lock.
 func (f *fetch) chooseForFollower() {
 	f.session.reads++
 	for i := range f.partitions {
@@ -182,8 +184,8 @@ func (f *fetch) chooseForFollower() {
 	}
 	named := len(f.partitions)
 	if f.session.replicaEpoch != f.replicaEpoch {
-		// The follower has registered again. The leader lets only its newest registration into the ISR, so every partition
-		// must get a fetch from it.
+		// The follower has registered with a new broker epoch. The leader lets only the newest registration into the ISR, so
+		// every partition must see a fetch with the new epoch.
 		f.session.replicaEpoch = f.replicaEpoch
 		for key := range f.session.partitions {
 			f.session.markUnread(key)
@@ -218,8 +220,8 @@ func (f *fetch) addChangedLocked() {
 	}
 }
 
-// parkOnFeed parks the request until a partition of the session changes, and then calls look again. It returns false,
-// without parking, if a partition has already changed.
+// parkOnFeed parks the request until a partition of the session changes, and then calls fetch.look to read again. It returns
+// false, without parking, if a partition has already changed.
 func (f *fetch) parkOnFeed() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)

@@ -17,12 +17,12 @@ import (
 
 // fetch is one Fetch request, from decoding to its answer.
 //
-// HandleFetch decodes the request and finds its partitions. The method look then reads all partitions and responds if
-// there is enough data. Otherwise it parks the request with a waiter, which calls look again when enough bytes have
-// arrived, the deadline has passed or the connection closes. In the last two cases the field late is set, which makes that
-// call of look the final one. The structs of requests that never waited are reused.
+// HandleFetch decodes the request and finds its partitions. The method fetch.look then reads all partitions and responds if
+// there is enough data. Otherwise it parks the request with a waiter, which calls fetch.look again when enough bytes have
+// arrived, the deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes
+// that read the final one. The structs of requests that never waited are reused.
 //
-// Invariant: only the call of look that sets the field ended sends the response.
+// Invariant: only the call of fetch.look that sets fetch.ended sends the response.
 type fetch struct {
 	h    *Handlers
 	r    *server.Request
@@ -39,28 +39,28 @@ type fetch struct {
 
 	replica      bool
 	replicaID    int32
-	replicaEpoch int64     // of the follower's registration
+	replicaEpoch int64     // the follower's broker epoch
 	holdUntil    time.Time // how long a follower with a newer leader epoch may wait; see earlyFollowerHold
-	rack         string    // of a consumer that may be sent to a follower near it
+	rack         string    // the consumer's rack, if it may be redirected to a follower in that rack (KIP-392); else ""
 	upTo         log.UpTo
 	minBytes     int64
 	maxBytes     int64
-	hardLimit    bool // of v0-v2: not even the first batch may exceed it
+	hardLimit    bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
 	deadline     time.Time
 
-	mu      sync.Mutex // serializes calls of look
+	mu      sync.Mutex // serializes calls of fetch.look
 	waiter  *replication.Waiter
 	expired server.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
-	large   bool        // it has reserved memory; see admit
-	held    atomic.Bool // it waits until this broker knows a leader epoch
+	large   bool        // the fetch has reserved memory; see fetch.admit
+	held    atomic.Bool // the fetch is waiting for this broker to learn the follower's newer leader epoch
 	ended   bool
 }
 
 // fetchPartition is one partition that a client asks for. It owns its strings.
 type fetchPartition struct {
 	key                fetchKey
-	name               string // of the topic, also where the key has its id
+	name               string // the topic's name; also set if the key identifies the topic by id
 	fetchOffset        int64
 	logStartOffset     int64
 	partitionMaxBytes  int32
@@ -73,10 +73,10 @@ type fetchPartition struct {
 type fetchResult struct {
 	out      protocol.FetchResponsePartition
 	region   log.Region
-	source   *replication.Partition // from which the records come, or nil
+	source   *replication.Partition // the partition that was read, or nil if it was not found
 	refused  bool                   // unknown or not allowed: these partitions come last in an answer
 	isBehind bool                   // there are records, but the answer had no room for them
-	from     int                    // in the request's scratch buffer, for records that were copied or converted
+	from     int                    // records that were copied or converted are at r.Scratch[from:to]
 	to       int
 }
 

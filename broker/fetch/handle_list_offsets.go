@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leastTimestamp returns the lowest special timestamp that a version of ListOffsets has.
+// leastTimestamp returns the lowest special (negative) timestamp that a version of ListOffsets supports.
 func leastTimestamp(version int16) int64 {
 	switch {
 	case version >= 11:
@@ -25,8 +25,8 @@ func leastTimestamp(version int16) int64 {
 	}
 }
 
-// HandleListOffsets, key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005): the offset at a timestamp, or at the
-// position for which a special timestamp stands. Needs Describe on each topic, or ClusterAction.
+// HandleListOffsets, key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005): the offset at a timestamp, or the offset
+// that a special timestamp selects, such as the earliest or the latest. Needs Describe on each topic, or ClusterAction.
 //
 // As on Apache 4.x, the answer from v1 on has each topic and partition once. A partition that the request names twice gets
 // INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets an answer, up to a limit on the
@@ -77,14 +77,14 @@ func (h *Handlers) HandleListOffsets(r *server.Request) {
 	r.Reply(resp)
 }
 
-// segmentLookBytes is the cost of reading one segment for version 0. It counts like bytes of the answer in the limit on
-// repeated partitions.
+// segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [server.Budget]
+// like bytes of the response, which limits the work that repeated partitions can cause.
 const segmentLookBytes = 256
 
 func (h *Handlers) listOffset(r *server.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
 	duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
-	// Other brokers ask for offsets to compute the lag of groups. With ClusterAction they may copy the records, so they may
-	// know the offsets too.
+	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
+	// also enough to list the offsets.
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return protocol.ErrTopicAuthorizationFailed
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// inlineRegion is the size below which a region is copied into the answer instead of sent by sendfile. For so few bytes, a
-// single write of everything is cheaper.
+// inlineRegion is the size below which a region (a byte range of a log file) is copied into the answer instead of being sent
+// by sendfile. For so few bytes, a single write of everything is cheaper.
 const inlineRegion = 8 << 10
 
 // maxInline bounds the bytes that are copied into one answer for a consumer. The rest is sent by sendfile.
 const maxInline = 1 << 20
 
-// read reads all partitions into results. It reports whether the answer can be sent: there are enough bytes or an error,
+// read reads all partitions into f.results. It reports whether the answer can be sent: there are enough bytes or an error,
 // or there is nothing to wait for.
 func (f *fetch) read() bool {
 	f.results = f.results[:0]
@@ -169,11 +169,11 @@ func (f *fetch) describeAborted(out *protocol.FetchResponsePartition, aborted []
 func (f *fetch) find(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
 	name := p.name
 	if f.session != nil && f.session.usesIDs || f.r.Version >= 13 {
-		// An id stays bound to the name that it had when the client first asked for it. If the topic is gone later, the
-		// error is that of the name: the name does not exist, or has another id.
+		// A topic id stays bound to the name that it had when the client first requested it. If the topic is deleted later,
+		// the error comes from looking up that name: the name no longer exists, or it now has another id.
 		if topic := image.TopicByID(p.key.id); topic != nil {
 			name = topic.Name
-			p.name = name // it may have been unknown before, and park finds the partition by it
+			p.name = name // the name may have been unknown until now, and fetch.park looks the partition up by name
 		} else if name == "" {
 			return nil, protocol.ErrUnknownTopicID
 		}

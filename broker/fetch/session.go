@@ -32,7 +32,7 @@ type fetchKey struct {
 // last sent for each. A request then lists only the partitions that the client wants to change, and a response includes
 // only those with new data or offsets.
 //
-// The lock is held while a request takes its list of partitions and while an answer is made, but not while a request
+// The session's lock is held while a request selects its partitions and while a response is built, but not while a request
 // waits.
 type session struct {
 	id      int32
@@ -43,19 +43,19 @@ type session struct {
 	mu         sync.Mutex
 	epoch      int32 // the epoch that the next request must carry
 	partitions map[fetchKey]*list.Element
-	order      list.List // of *sessionPartition: those that returned data go to the end
+	order      list.List // a list of *sessionPartition; partitions that have returned data move to the end
 	memory     int64     // approximate bytes used by the partitions
-	reads      uint32    // how many requests have chosen partitions to read
+	reads      uint32    // counts the incremental fetches of a follower; see sessionPartition.read
 
 	// feed is set only in a follower's session, and never changes. It tracks the partitions that have changed, so that the
 	// others need not be read.
 	feed *replication.Feed
-	// replicaEpoch is the epoch of the follower's registration at its last fetch.
+	// replicaEpoch is the broker epoch that the follower sent in its last fetch.
 	replicaEpoch int64
 	// unhosted has the partitions of a follower's session that this broker did not host when it last checked.
 	unhosted map[*sessionPartition]struct{}
 
-	lastUsed time.Time // guarded by sessions.mu, as are created, size and held
+	lastUsed time.Time // guarded by sessions.mu, as are the fields below
 	created  time.Time
 	size     int
 	held     int64 // this session's share of sessions.held
@@ -70,8 +70,9 @@ type sessionPartition struct {
 	fetchPartition
 	highWatermark  int64
 	logStartOffset int64
-	entry          *replication.FeedEntry // in the session's feed; nil if there is none, or no partition here
-	read           uint32                 // value of session.reads when a request last chose it
+	// The entry in the session's feed; nil without a feed, or if the partition is not hosted here.
+	entry *replication.FeedEntry
+	read  uint32 // the value of session.reads when a request last selected this partition for reading
 }
 
 // sessions holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
@@ -84,7 +85,7 @@ type sessions struct {
 
 	mu      sync.Mutex
 	byID    map[int32]*session
-	held    int64 // bytes
+	held    int64 // the bytes that all sessions currently use
 	evicted int64
 }
 
@@ -267,8 +268,8 @@ func (f *session) forget(key fetchKey) {
 	}
 }
 
-// changed reports whether an incremental answer has to include the partition, and notes what the client is told. Only
-// incremental answers change the order of the partitions.
+// changed reports whether an incremental response must include the partition, and records the offsets that the client is
+// sent. Only incremental responses change the order of the partitions.
 func (f *session) changed(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
 	e := f.partitions[key]
 	if e == nil {

@@ -60,8 +60,8 @@ func (f *fetch) mayWait() bool {
 	return false
 }
 
-// park parks the request until enough bytes have arrived, and then calls look again. It returns false, without parking, if
-// the bytes arrived while the waiter was being registered.
+// park parks the request until enough bytes have arrived, and then calls fetch.look again. It returns false, without
+// parking, if the bytes arrived while the waiter was being registered.
 func (f *fetch) park() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
@@ -76,14 +76,14 @@ func (f *fetch) park() bool {
 	f.waiter = replication.Wait(partitions, f.upTo, f.minBytes, func() { go f.look() })
 	available := f.available()
 	if available >= f.minBytes {
-		return !f.waiter.Cancel() // if Cancel fails, the waiter has fired and calls look itself
+		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.look itself
 	}
 	f.waiter.Came(available)
 	f.waitFor(f.waiter)
 	return true
 }
 
-// waitFor ends the wait at the deadline or when the connection closes.
+// waitFor arranges for the wait to end at the deadline or when the connection closes.
 func (f *fetch) waitFor(waiter *replication.Waiter) {
 	f.startTimer(waiter)
 	if !f.r.OnClose(func() { f.expire(waiter) }) {
@@ -111,7 +111,8 @@ func (f *fetch) startTimer(waiter *replication.Waiter) {
 	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.timeOut(waiter) })
 }
 
-// timeOut ends the wait. A large fetch continues to wait if there is memory for other requests.
+// timeOut runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until its
+// deadline if there is enough memory for other requests.
 func (f *fetch) timeOut(waiter *replication.Waiter) {
 	if f.large && !f.held.Load() && time.Now().Before(f.deadline) && f.h.Sockets.Memory.HasRoomToWait() {
 		go f.goOn(waiter)
@@ -128,7 +129,7 @@ func (f *fetch) goOn(waiter *replication.Waiter) {
 	}
 }
 
-// available returns about how many bytes the partitions could give now.
+// available estimates how many bytes could be read from the partitions now.
 func (f *fetch) available() int64 {
 	if f.held.Load() {
 		return 0 // there are bytes, but they cannot be read before this broker knows the leader epoch

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// NewestProduce is the version of Produce whose rules hold for batches that the broker makes.
+// NewestProduce is the Produce version whose validation rules apply to batches that the broker builds itself.
 const NewestProduce = 13
 
 // Storage is one internal topic. It implements [coordinator.Storage]. The error for a partition that this broker does not lead is
@@ -34,8 +34,8 @@ func (s Storage) PartitionCount() int32 {
 	return int32(len(t.Partitions))
 }
 
-// MaxBatchBytes returns the size of the largest batch that a partition takes now: the smaller of
-// max.message.bytes and segment.bytes. It returns 0 if Append would fail.
+// MaxBatchBytes returns the size of the largest batch that a partition currently accepts: the smaller of max.message.bytes
+// and segment.bytes. It returns 0 if Append would fail.
 func (s Storage) MaxBatchBytes(partition int32) int {
 	if p := s.Replicas.Get(s.Topic, partition); p != nil {
 		if l, err := p.Log(); err == nil {
@@ -96,8 +96,8 @@ func (s Storage) Append(a coordinator.Append, done func(firstOffset int64, err e
 		a.Timeout, func(err error) { done(info.FirstOffset, err) })
 }
 
-// await calls done once: when the acknowledgement can be given, when the timeout has passed, or when this broker no longer
-// leads the partition. A timeout of 0 never passes.
+// await calls done once: when the write can be acknowledged, when the timeout has passed, or when this broker no longer
+// leads the partition. A timeout of 0 means no timeout.
 func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement, timeout time.Duration, done func(error)) {
 	switch {
 	case p.CanAcknowledge(ack):

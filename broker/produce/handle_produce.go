@@ -18,9 +18,10 @@ import (
 
 // produce is one Produce request, from decoding to its response.
 //
-// The request joins the connection's run (see run), or begin appends its records at once. If a partition has to wait for
-// its acknowledgement, wait parks the request. Then the last acknowledgement (done) or the timeout (expire) sends the
-// response, whichever comes first. Requests that never waited are reused.
+// The request either joins the connection's current [run] of requests that are appended together, or the method begin
+// appends its records at once. If a partition cannot be acknowledged yet, the method wait parks the request. The response is
+// then sent by the last acknowledgement (produce.done) or by the timeout (produce.expire), whichever comes first. The
+// structs of requests that never waited are reused.
 type produce struct {
 	h    *Handlers
 	c    *Connection
@@ -33,9 +34,9 @@ type produce struct {
 	// The partitions with transactional batches; used until the last append.
 	verified []verifiedPartition
 	passed   int          // number of entries in the slice above that verificationOf has moved past
-	left     atomic.Int32 // outstanding acknowledgements, plus one until wait has registered them all
+	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.wait has registered them all
 	expired  server.Timer
-	mu       sync.Mutex // guards resp and ended while acknowledgements come
+	mu       sync.Mutex // guards the fields resp and ended while acknowledgements arrive
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
 
@@ -195,8 +196,8 @@ func (p *produce) unknownCodec(image *metadata.Image) error {
 	return nil
 }
 
-// transactionDenied reports whether the request has a transactional batch, and whether its client may not use the
-// transactional id.
+// transactionDenied reports whether the request contains a transactional batch, and if so, whether it must be denied because
+// the transactional id is missing or the client may not use it.
 func (p *produce) transactionDenied() (isInTransaction, denied bool) {
 	for t := range p.req.Topics {
 		for i := range p.req.Topics[t].Partitions {
@@ -293,7 +294,8 @@ func (p *produce) appended(partition *replication.Partition, info *log.AppendInf
 	}
 	ack := replication.Acknowledgement{
 		LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1,
-		// Records on all in-sync replicas are safe, even if another broker leads by now.
+		// If this broker may have been replaced as leader, acks=1 also waits for replication: records on all in-sync
+		// replicas are safe, even if another broker leads by now.
 		Replicated: p.req.Acks == -1 || p.h.mayBeReplaced(),
 		Synced:     info.MustSync,
 	}
@@ -384,8 +386,8 @@ func (p *produce) wait() {
 	p.done(-1, nil)
 }
 
-// done is called once for each acknowledgement, and once by wait after it has registered for all. The last call sends the
-// response, unless expire has sent it.
+// done is called once for each acknowledgement, and once more by produce.wait after it has registered all callbacks. The
+// last call sends the response, unless produce.expire has already sent it.
 func (p *produce) done(index int, err error) {
 	if err != nil {
 		p.mu.Lock()

@@ -17,8 +17,8 @@ type Options struct {
 	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
 	// knowing, which can happen in ZooKeeper clusters. In that case acks=1 also waits for the in-sync replicas.
 	MayBeReplaced func() bool
-	// RemoveKnownSchemas deletes from ids every id that is registered under subject in the schema registry. It may block
-	// until ctx ends.
+	// RemoveKnownSchemas deletes from the map ids every schema id that is registered under the subject in the schema
+	// registry. It may block until ctx ends.
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[int32]bool) error
 }
 

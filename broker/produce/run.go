@@ -14,9 +14,9 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// run is a series of Produce requests of one connection that arrived in one read and write to the same partition. Their
-// records are appended together when the read holds no further request for the run. So a client that keeps several small
-// requests in flight pays for one append. The requests are answered in order, like all others.
+// run is a series of Produce requests of one connection that arrived in one socket read and write to the same partition.
+// Their records are appended together as soon as the read buffer holds no further request for the run. So a client that
+// keeps several small requests in flight costs only one append. The requests are answered in order, like all others.
 //
 // Invariant: the bodies of the requests lie in the connection's buffer, so the run ends before that buffer is moved.
 type run struct {
@@ -32,12 +32,13 @@ const maxRun = 64
 
 var runs = sync.Pool{New: func() any { return new(run) }}
 
-// target caches the partition to which a connection produced last. Most connections use few partitions, and the metadata
-// changes rarely. It does not refer to the image, which an idle connection would then keep in memory.
+// target caches the partition to which a connection last produced. Most connections use few partitions, and the metadata
+// rarely changes. The cache holds only the version of the metadata image: with a pointer, an idle connection would keep an
+// old image in memory.
 type target struct {
-	version   int64 // of the image from which topic comes
+	version   int64 // the version of the metadata image in which the topic was found
 	topic     *metadata.Topic
-	checks    schemaChecks // of topic
+	checks    schemaChecks // the topic's schema validation settings
 	index     int32
 	partition *replication.Partition
 }
@@ -61,8 +62,8 @@ func (t *target) topicOf(image *metadata.Image, version int16, asked *protocol.P
 	return image.TopicBytes(asked.Name)
 }
 
-// partitionOf returns a partition of a topic, or nil if this broker does not host it. Unless it returns nil, t.checks
-// are those of the topic afterwards.
+// partitionOf returns a partition of a topic, or nil if this broker does not host it. If it finds the partition, it also
+// updates the cache, so t.checks then holds the topic's settings.
 func (t *target) partitionOf(h *Handlers, image *metadata.Image, topic *metadata.Topic, index int32) *replication.Partition {
 	if t.isOf(image) && t.topic == topic && t.index == index {
 		return t.partition
@@ -95,13 +96,13 @@ func (c *Connection) joinRun(p *produce) bool {
 		return false // the throttle time of one answer may delay the next request
 	}
 	if h.ACLs != nil && h.Logger.Enabled(context.Background(), slog.LevelDebug) {
-		return false // each authorization must be logged, which only begin does
+		return false // each authorization must be logged, which only produce.begin does
 	}
 	image := h.Image()
 	asked := &p.req.Topics[0]
 	topic := c.target.topicOf(image, r.Version, asked)
 	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Refused() {
-		return false // begin reports denials, including those of an ACL dry run
+		return false // produce.begin reports denials, including those of an ACL dry run
 	}
 	records := asked.Partitions[0].Records
 	if records == nil || protocol.MayBeTransactional(records) || protocol.CheckFirstBatch(records) != nil {

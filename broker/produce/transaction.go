@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// firstOfTransactionVersion2 is the first version of Produce that adds partitions to the
-// transaction by writing to them (KIP-890). Older clients send AddPartitionsToTxn before.
+// firstOfTransactionVersion2 is the first version of Produce that adds partitions to the transaction by writing to them
+// (KIP-890). Older clients send AddPartitionsToTxn first.
 const firstOfTransactionVersion2 = 12
 
 // verifiedPartition is a partition of a Produce request that gets a transactional batch.
@@ -35,7 +35,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 		end += len(p.req.Topics[t].Partitions)
 		topic := p.c.target.topicOf(image, p.r.Version, &p.req.Topics[t])
 		if topic == nil || metadata.IsInternal(topic.Name) || !p.h.Decide(p.r, acl.Write, acl.Topic(topic.Name)).Allowed {
-			continue // append refuses it
+			continue // produce.append refuses this topic later
 		}
 		for i := range p.req.Topics[t].Partitions {
 			asked := &p.req.Topics[t].Partitions[i]
@@ -65,8 +65,9 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 	return nil
 }
 
-// begin begins the verification in the log. If this broker does not lead the partition now, it refuses the batch, even if
-// the broker becomes leader a moment later: otherwise the batch would be appended without a verification.
+// begin starts the verification in the partition's log. If this broker does not lead the partition at this moment, the batch
+// is refused, even if the broker becomes leader a moment later. Otherwise the batch would be appended without a
+// verification.
 func (v *verifiedPartition) begin(hosted *replication.Partition, producer txn.Producer, sequence int32) {
 	if hosted == nil {
 		v.err = protocol.ErrNotLeaderOrFollower
@@ -134,8 +135,8 @@ func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) err
 	return code
 }
 
-// verificationOf returns the verification to append a partition's transactional batch with, or the error that refuses the
-// batch. The partition is the one that was added to the response last.
+// verificationOf returns the verification with which a partition's transactional batch must be appended, or the error that
+// refuses the batch. It must be called for the partition that was most recently added to the response.
 func (p *produce) verificationOf(asked *protocol.ProducePartition) (*log.Verification, error) {
 	for p.passed < len(p.verified) && p.verified[p.passed].place < len(p.resp.Partitions)-1 {
 		p.passed++
