@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// administrative are the APIs whose requests change the cluster.
+// administrative is the set of APIs whose requests change the cluster.
 var administrative = map[int16]bool{
 	protocol.KeyCreateTopics: true, protocol.KeyDeleteTopics: true, protocol.KeyDeleteRecords: true, protocol.KeyCreateACLs: true,
 	protocol.KeyDeleteACLs: true, protocol.KeyAlterConfigs: true, protocol.KeyAlterReplicaLogDirs: true, protocol.KeyCreatePartitions: true,
@@ -36,8 +36,8 @@ func (h *Handlers) isAdministrative(r *server.Request) bool {
 	return administrative[r.Key] || r.Key == protocol.KeyWriteTxnMarkers && !h.isPeer(r)
 }
 
-// isPeer reports whether a request comes from another broker. Without a cluster secret, the broker recognizes others by
-// listener and client id, so an administrator with the right ClusterAction could pass for a broker.
+// isPeer reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by
+// listener and client id, so an administrator with ClusterAction could pose as a broker.
 func (h *Handlers) isPeer(r *server.Request) bool {
 	if h.ByProof {
 		return r.Session.Principal == request.NodePrincipal && r.Session.TokenID == ""
@@ -139,8 +139,8 @@ func countCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
 const redacted = "[redacted]"
 
 // changesOf returns the changes that an administrative request asks for. It copies only the fields listed here, so that no
-// secret gets into an event: of credentials the user and the mechanism, and of settings the value only if the key is known
-// not to hold a secret.
+// secret gets into an audit event. For a credential it omits the salt and the password. For a setting it includes the value
+// only if the key is known not to hold a secret.
 func changesOf(msg kmsg.Request) []audit.Change {
 	var changes []audit.Change
 	add := func(resource, what string) { changes = append(changes, audit.Change{Resource: resource, What: what}) }

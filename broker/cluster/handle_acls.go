@@ -31,7 +31,7 @@ func (h *Handlers) HandleDescribeACLs(r *server.Request) {
 		f.PatternType = acl.Literal
 	}
 	if f.ResourceType == 0 || f.PatternType == 0 || f.Operation == 0 || f.Permission == 0 {
-		// Apache cannot decode it, and closes the connection before it authorizes.
+		// Apache Kafka cannot decode a filter with the value 0 (UNKNOWN), and closes the connection before it authorizes.
 		r.HangUp(errors.New("a filter of ACLs with a number that means unknown"))
 		return
 	}
@@ -46,7 +46,7 @@ func (h *Handlers) HandleDescribeACLs(r *server.Request) {
 		r.Reply(resp)
 		return
 	}
-	resp.ErrorMessage = new(string) // Apache's message for success
+	resp.ErrorMessage = new(string) // Apache Kafka sends an empty message on success, not null
 	// Matching returns the ACLs of one pattern next to each other.
 	for _, a := range h.ACLs.Snapshot().Matching(&f) {
 		last := len(resp.Resources) - 1
@@ -86,7 +86,7 @@ func (h *Handlers) HandleCreateACLs(r *server.Request) {
 		return
 	}
 	var valid []metadata.ACL
-	var at []int // index in errs of each ACL
+	var at []int // errs[at[n]] receives the outcome of valid[n]
 	for i := range req.Creations {
 		c := &req.Creations[i]
 		binding := acl.Binding{ResourceType: acl.ResourceType(c.ResourceType), ResourceName: c.ResourceName,

@@ -25,8 +25,8 @@ func (h *Handlers) describeLoggers(keys []string) []config.Entry {
 	return entries
 }
 
-// alterLoggers sets levels of this broker's loggers. It sets all that the request names or none. The levels last until the
-// broker stops.
+// alterLoggers sets the levels of this broker's loggers. It applies either all changes of the request or none. The levels
+// last until the broker stops.
 func (h *Handlers) alterLoggers(name string, changes []kmsg.IncrementalAlterConfigsRequestResourceConfig, validateOnly bool) error {
 	var null []string
 	seen := map[string]bool{}

@@ -23,7 +23,7 @@ func (h *Handlers) HandleAlterClientQuotas(r *server.Request) {
 		for _, part := range e.Entity {
 			component := metadata.QuotaComponent{Type: part.Type, Name: part.Name}
 			if i, twice := places[part.Type]; twice {
-				a.Entity[i] = component // if a type comes twice, the last one counts
+				a.Entity[i] = component // if a type is repeated, the last occurrence wins
 				continue
 			}
 			places[part.Type] = len(a.Entity)

@@ -276,8 +276,8 @@ func (h *Handlers) HandleElectLeaders(r *server.Request) {
 		r.Reply(resp)
 		return
 	}
-	// The timeout limits the wait for the new leaders to take over. Here they have taken over when the store returns, so a
-	// timeout of 0 is enough, as on brokers with ZooKeeper. KRaft rejects 0.
+	// The timeout limits the wait for the new leaders to take over. In this broker they have already taken over when the
+	// store returns, so a timeout of 0 is accepted, as by Apache Kafka with ZooKeeper. Apache Kafka with KRaft rejects 0.
 	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
 	if req.TimeoutMillis <= 0 {
 		ctx = r.Context()
@@ -373,7 +373,7 @@ func (h *Handlers) HandleListPartitionReassignments(r *server.Request) {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	if !h.Authorize(r, acl.Describe, acl.Cluster()) {
 		resp.ErrorCode, resp.ErrorMessage = request.Explain(protocol.ErrClusterAuthorizationFailed)
-		for _, t := range req.Topics { // the partitions of the request, without data
+		for _, t := range req.Topics { // echo the partitions of the request, without data
 			topic := kmsg.NewListPartitionReassignmentsResponseTopic()
 			topic.Topic = t.Topic
 			for _, n := range t.Partitions {
@@ -414,8 +414,8 @@ func (h *Handlers) HandleListPartitionReassignments(r *server.Request) {
 	r.Reply(resp)
 }
 
-// HandleUpdateFeatures, key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is refused, none is made, and
-// the answer names the first refused one, as Apache 4.x's does.
+// HandleUpdateFeatures, key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is refused, none is applied, and
+// the answer names the first refused update, as in Apache Kafka 4.x.
 func (h *Handlers) HandleUpdateFeatures(r *server.Request) {
 	req := r.Msg.(*kmsg.UpdateFeaturesRequest)
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
@@ -434,7 +434,7 @@ func (h *Handlers) HandleUpdateFeatures(r *server.Request) {
 				up.Upgrade = metadata.FeatureSafeDowngrade
 			}
 		}
-		// If a feature is named more than once, the last update counts.
+		// If a feature is named more than once, the last update wins.
 		if i, again := at[up.Name]; again {
 			updates[i] = up
 			continue

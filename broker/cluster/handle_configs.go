@@ -235,8 +235,8 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 	r.Reply(resp)
 }
 
-// alterErrors returns a function that gives the error for a resource: its result from the store or, if the store returned
-// none, the parameter failed.
+// alterErrors returns a function that looks up the error for a resource in the store's results. For a resource without a
+// result, the function returns the second argument, the error of the whole call.
 func alterErrors(results []metadata.ConfigResult, failed error) func(metadata.ConfigResource) error {
 	errs := make(map[metadata.ConfigResource]error, len(results))
 	for i := range results {

@@ -93,7 +93,8 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 		fail(err, 0)
 		return
 	}
-	h.opts.Tokens.Add(t.ID) // a renewal may follow before this broker has the token in its metadata
+	// Index the token now, because a renewal may arrive before this broker has applied the metadata change.
+	h.opts.Tokens.Add(t.ID)
 	if h.Image().DelegationToken(t.ID) == nil {
 		h.opts.Tokens.Remove(t.ID)
 	}
@@ -197,9 +198,9 @@ func (h *Handlers) HandleExpireDelegationToken(r *server.Request) {
 	r.Reply(resp)
 }
 
-// ownToken finds the token with a given HMAC, if the principal of the request may change it. If the token has another
-// owner, it returns the token with DELEGATION_TOKEN_OWNER_MISMATCH: a client that has the HMAC may learn whether the token
-// has expired.
+// ownToken finds the token with a given HMAC, and checks that the request's principal may change it. If the principal is
+// neither its owner nor a renewer, ownToken returns both the token and DELEGATION_TOKEN_OWNER_MISMATCH, because a client
+// that has the HMAC may learn whether the token has expired.
 func (h *Handlers) ownToken(r *server.Request, mac []byte) (*metadata.DelegationToken, error) {
 	if !h.opts.Tokens.Enabled() {
 		return nil, protocol.ErrDelegationTokenAuthDisabled
@@ -265,8 +266,8 @@ func (h *Handlers) describeTokens(r *server.Request, owners []kmsg.DescribeDeleg
 			if !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Allowed {
 				continue
 			}
-			// A dry run allows the request and reports it. But a client could use the HMAC to log in as the owner until the
-			// token expires, which may be after the dry run.
+			// The ACLs deny this, but a dry run allows it, so report the denial. The HMAC is withheld, because a client
+			// could use it to log in as the owner until the token expires, which may be after the dry run.
 			h.Authorize(r, acl.Describe, acl.DelegationToken(t.ID))
 		}
 		tells := own || granted && !h.opts.Tokens.HideHMAC

@@ -118,8 +118,9 @@ func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*deletion) {
 	}
 }
 
-// isDeleted reports whether the deletion has an outcome, and puts it into the answer. Either all replicas have deleted the
-// records, or the leader can no longer find out.
+// isDeleted reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
+// replicas have deleted the records, or if this broker can no longer find out, for example because it is no longer the
+// leader.
 func (h *Handlers) isDeleted(d *deletion) bool {
 	low, err := d.partition.LowWatermark()
 	if h.Replicas.Get(d.partition.Topic, d.partition.Partition) != d.partition {

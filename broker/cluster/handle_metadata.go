@@ -16,9 +16,9 @@ import (
 // HandleMetadata, key 3, v0-v13 (KIP-4, KIP-430, KIP-516): brokers and topics. It creates missing topics if
 // auto.create.topics.enable allows it. Needs Describe on each topic, and Create on the cluster or the topic to create one.
 //
-// The response to the request that creates a topic already names the leader, which Apache cannot do. Clients from 2015 give
-// up otherwise. There is one exception: if a topic of the same name was deleted earlier, the first response (v1 and later)
-// says that the topic does not exist.
+// The response to the request that creates a topic already names the leader, which Apache Kafka cannot do. Some clients from
+// 2015 would otherwise give up. There is one exception: if a topic of the same name was deleted earlier, the first response
+// (v1 and later) says that the topic does not exist.
 func (h *Handlers) HandleMetadata(r *server.Request) {
 	req := r.Msg.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()
@@ -183,8 +183,8 @@ func (h *Handlers) metadataByName(r *server.Request, image *metadata.Image, req 
 	return image
 }
 
-// createOnDemand is autoCreate with an audit event and the client's quota. It returns the error codes of topics that were
-// not created.
+// createOnDemand calls autoCreate, charges the new partitions to the client's quota, and writes an audit event. It returns
+// the error codes of topics that were not created.
 func (h *Handlers) createOnDemand(r *server.Request, names []string) map[string]protocol.ErrorCode {
 	refused, spent := map[string]protocol.ErrorCode{}, map[string]int{}
 	names = slices.DeleteFunc(names, func(name string) bool {
@@ -225,7 +225,7 @@ func boolToInt(b bool) int {
 	return 0
 }
 
-// metadataTopic describes a topic for a client of the listener on which the request came.
+// metadataTopic describes a topic for a client of the listener on which the request arrived.
 func (h *Handlers) metadataTopic(r *server.Request, image *metadata.Image, topic *metadata.Topic) kmsg.MetadataResponseTopic {
 	t := newMetadataTopic()
 	t.Topic, t.TopicID, t.IsInternal = &topic.Name, topic.GivenID(), metadata.IsInternal(topic.Name)
@@ -281,7 +281,7 @@ func onlyAlive(image *metadata.Image, ids []int32) []int32 {
 	return alive
 }
 
-// addBrokers adds the live brokers that have the listener on which the request came.
+// addBrokers adds the live brokers that have an endpoint for the listener on which the request arrived.
 func (h *Handlers) addBrokers(r *server.Request, image *metadata.Image, resp *kmsg.MetadataResponse) {
 	for _, broker := range image.Brokers() {
 		e, ok := broker.Endpoint(r.Session.Listener.Endpoints())

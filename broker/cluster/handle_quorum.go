@@ -117,7 +117,8 @@ func (h *Handlers) HandleUnregisterBroker(r *server.Request) {
 	r.Reply(resp)
 }
 
-// forgetDrained removes a broker from the list of drained brokers, because the next broker with the same id is a new one.
+// forgetDrained removes a broker from the list of drained brokers, which get no new replicas. The next broker with the same
+// id is a new one and must not start out drained.
 func forgetDrained(ctx context.Context, store metadata.Store, id int32) error {
 	if !slices.Contains(store.Image().DrainedBrokers(), id) {
 		return nil
@@ -133,8 +134,8 @@ func forgetDrained(ctx context.Context, store metadata.Store, id int32) error {
 	return err
 }
 
-// HandleRemoveRaftVoter, key 81, v0 (KIP-853): removes a node that will not come back from the voters of the metadata
-// quorum. Needs Alter on the cluster. A node that is running is not removed. Apache would let it follow without a vote.
+// HandleRemoveRaftVoter, key 81, v0 (KIP-853): removes a permanently stopped node from the voters of the metadata quorum.
+// Needs Alter on the cluster. A node that is running is not removed; Apache Kafka would turn it into an observer.
 func (h *Handlers) HandleRemoveRaftVoter(r *server.Request) {
 	req := r.Msg.(*kmsg.RemoveRaftVoterRequest)
 	resp := kmsg.NewPtrRemoveRaftVoterResponse()

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeUserSCRAMCredentials, key 50, v0 (KIP-554): the users with SCRAM passwords, with mechanism and iterations,
-// but nothing of the passwords. Needs Describe on the cluster.
+// HandleDescribeUserSCRAMCredentials, key 50, v0 (KIP-554): lists the users that have SCRAM credentials, with mechanism and
+// iteration count but no password data. Needs Describe on the cluster.
 func (h *Handlers) HandleDescribeUserSCRAMCredentials(r *server.Request) {
 	req := r.Msg.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()

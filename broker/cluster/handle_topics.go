@@ -39,7 +39,7 @@ func (h *Handlers) HandleCreateTopics(r *server.Request) {
 		switch {
 		case t.Topic == "__cluster_metadata":
 			if names[t.Topic]--; names[t.Topic] > 0 {
-				continue // the answer has it once
+				continue // a repeated name gets only one entry in the answer
 			}
 			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
 		case names[t.Topic] > 1:
@@ -62,7 +62,7 @@ func (h *Handlers) HandleCreateTopics(r *server.Request) {
 	defer cancel()
 	results, err := h.Metadata.CreateTopics(ctx, c)
 	if err != nil {
-		results, spent = nil, nil // the store may still create them, so the charge stays
+		results, spent = nil, nil // the store may still create the topics, so do not refund the quota
 		for _, t := range c.Topics {
 			results = append(results, metadata.CreateTopicResult{Name: t.Name, Err: err})
 		}
@@ -241,7 +241,7 @@ func topicRef(t *kmsg.DeleteTopicsRequestTopic) metadata.TopicRef {
 	return metadata.TopicRef{ID: t.TopicID}
 }
 
-// topicsToDelete returns the topics of the request, which has only names up to v5.
+// topicsToDelete returns the topics of the request in the format of v6. Earlier versions carry only names.
 func topicsToDelete(req *kmsg.DeleteTopicsRequest) []kmsg.DeleteTopicsRequestTopic {
 	if req.Version >= 6 {
 		return req.Topics

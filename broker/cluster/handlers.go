@@ -31,7 +31,7 @@ type Handlers struct {
 	*request.Context
 	opts      Options
 	creations creations
-	wg        sync.WaitGroup // goroutines that create topics when there are enough brokers
+	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
 }
 
 // New returns handlers.
@@ -40,8 +40,8 @@ func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context:
 // Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.
 func (h *Handlers) Wait() { h.wg.Wait() }
 
-// controllerID returns the broker that clients should use as the controller. If every broker can carry out a controller's
-// requests, it is this broker: the client can reach it, and another broker may be down.
+// controllerID returns the broker that clients should use as the controller. In a cluster where every broker can serve
+// controller requests, it returns this broker, because the client can reach it while another broker may be down.
 func (h *Handlers) controllerID(image *metadata.Image) int32 {
 	if h.opts.Clustered && !h.opts.Directed {
 		return h.NodeID

@@ -12,14 +12,14 @@ import (
 )
 
 // The topics of the coordinators are created when they are first needed. In a new cluster this may be before all brokers
-// have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), it is created only
-// when there are enough brokers. A broker that stays alone does not wait.
+// have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), such a topic is created
+// only when there are enough brokers. A broker that will remain the only one does not wait; see staysAlone.
 
 // creations serializes the creation of internal topics.
 type creations struct {
 	mu      sync.Mutex
-	failing map[string]*request.RetryLog // by topic; limits the log, because clients retry often
-	later   map[string]bool              // topics that createLater creates
+	failing map[string]*request.RetryLog // rate-limits the warnings for each topic, because clients retry often
+	later   map[string]bool              // topics for which a createLater goroutine is waiting
 }
 
 // replicationSetting returns the name of the setting for the replication factor of an internal topic, and its value. For

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// askedTopic is a topic with the partitions for which a request asks something.
+// askedTopic is a topic of a request, with the requested partitions and a value for each.
 type askedTopic[V any] struct {
 	name       string
 	partitions []askedPartition[V]

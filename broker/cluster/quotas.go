@@ -5,7 +5,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/server"
 )
 
-// mutateBy is request.Mutate, but charges nothing if the request is only validated.
+// mutateBy charges partitions to the client's controller_mutation_rate quota with [request.Mutate], unless the request is
+// validate-only.
 func (h *Handlers) mutateBy(r *server.Request, strictFrom int16, validateOnly bool, partitions int) error {
 	if validateOnly {
 		return nil

@@ -32,7 +32,7 @@ func failedReplicas(replicas *replication.Manager, isTold func(p *replication.Pa
 	return firstToReplace(failed, failuresToldAtOnce)
 }
 
-// failedReplica is a replica in sync whose log this broker cannot read or write.
+// failedReplica is an in-sync replica whose log this broker cannot read or write.
 type failedReplica struct {
 	protocol.TopicPartition
 	othersInSync, others bool // whether the partition has other in-sync replicas, and any other replicas
@@ -64,7 +64,7 @@ func firstToReplace(failed []failedReplica, most int) []protocol.TopicPartition 
 }
 
 // AssignDirs tells the controller which data directories hold the replicas of this broker, if the metadata says otherwise.
-// That is so after a disk was replaced, after a replica was moved, and when a broker with several directories has chosen
+// That happens after a disk was replaced, after a replica was moved, and when a broker with several directories has chosen
 // one for a new replica. Without AssignDirs, such a replica could not become leader, or it would stay leader when its disk
 // fails.
 func (n *Node) AssignDirs(ctx context.Context) {
@@ -93,8 +93,8 @@ func (n *Node) AssignDirs(ctx context.Context) {
 	}
 }
 
-// misplacedReplicas returns the replicas that are not in the directory that the metadata names. complete reports whether
-// it could check all replicas.
+// misplacedReplicas returns the replicas that are not in the directory that the metadata names. The second result is false
+// if some replicas could not be checked.
 func (n *Node) misplacedReplicas(image *metadata.Image) (found []metadata.DirAssignment, complete bool) {
 	complete = true
 	dirs := map[string]protocol.UUID{}

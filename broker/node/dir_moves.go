@@ -11,8 +11,8 @@ import (
 )
 
 // dirMoves moves replicas between the data directories of this broker (KIP-113). A move copies the current log to a future
-// log. When the future log has caught up, it replaces the current one. Each move has a goroutine, and as many moves copy
-// at the same time as there are slots. The others wait.
+// log. When the future log has caught up, it replaces the current one. Each move has a goroutine. The semaphore
+// dirMoves.slots limits how many moves copy at the same time; the other moves wait.
 type dirMoves struct {
 	n     *Node
 	slots chan struct{}
@@ -58,7 +58,8 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 			return err
 		}
 	}
-	// Compare with the log of the log manager. At the end of a move the partition still has the old log for a moment.
+	// Get the log from the log manager and not from the partition, which still refers to the old log for a moment at the end
+	// of a move.
 	if l := m.n.opts.Logs.Get(tp); l == nil {
 		return protocol.ErrReplicaNotAvailable
 	} else if l.DataDir() == dir {
@@ -83,8 +84,8 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 // To continue the old copy, the broker would first have to compare it with the current log, which takes about as long as
 // copying.
 //
-// If the controller sends commands, this broker has no replicas until the first command arrives. Their moves are skipped
-// until then, and resume is called again after the command.
+// If the controller sends commands (ZooKeeper), this broker has no replicas until the first command arrives. Their moves are
+// skipped until then, and resume is called again after the command.
 func (m *dirMoves) resume() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
@@ -125,7 +126,7 @@ func (m *dirMoves) run(ctx context.Context, tp protocol.TopicPartition, future *
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() != nil {
-		return // the entry in moves and the future log may belong to a newer move by now
+		return // the entry in m.moves and the future log may belong to a newer move by now
 	}
 	delete(m.moves, tp)
 	if err != nil {
@@ -136,15 +137,15 @@ func (m *dirMoves) run(ctx context.Context, tp protocol.TopicPartition, future *
 	m.n.Logger.Info("moved a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir())
 }
 
-// copyChunk is the most bytes that one step of a move copies.
+// copyChunk is the maximum number of bytes that one step of a move copies.
 const copyChunk = 1 << 20
 
-// lastChunks is the most steps for which appends have to wait at the end of a move.
+// lastChunks is the maximum number of steps that run at the end of a move while appends are blocked.
 const lastChunks = 4
 
-// copy copies the current log to the future log until both have the same records, then lets the future log take the place
-// of the current one. It makes the last steps inside Partition.Replace, while no records can be appended. If too many
-// records are left for lastChunks steps, it lets appends continue and tries again.
+// copy copies the current log to the future log until both have the same records, and then replaces the current log with the
+// future log. It runs the last steps inside Partition.Replace, which blocks appends. If too many records are left for
+// lastChunks steps, it lets appends continue and tries again.
 func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future *log.Log) error {
 	buf := make([]byte, 0, copyChunk)
 	for ctx.Err() == nil {
@@ -198,8 +199,8 @@ func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future 
 	return ctx.Err()
 }
 
-// keepDurable flushes the future log if the current log has synced more records than it has. Producers may already have
-// been told that those records are on disk.
+// keepDurable flushes the future log if fewer of its records are synced to disk than of the current log. Producers may
+// already have been told that those records are on disk.
 func keepDurable(current, future *log.Log) error {
 	if !future.IsLessDurableThan(current) {
 		return nil
@@ -242,7 +243,7 @@ func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
 	return buf, err
 }
 
-// throttleStep is the interval at which a throttled move reads the rate again.
+// throttleStep is the interval at which a throttled move re-reads the configured rate.
 const throttleStep = 100 * time.Millisecond
 
 // throttle keeps a move below replica.alter.log.dirs.io.max.bytes.per.second: it waits as long as size bytes take at that

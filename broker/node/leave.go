@@ -67,7 +67,7 @@ func neededFor(image *metadata.Image, broker int32, minISR func(topic string) in
 			if !p.InISR(broker) || len(p.Replicas) == 1 {
 				continue
 			}
-			left := 0 // replicas in sync without this broker
+			left := 0 // the number of live in-sync replicas other than this broker
 			for _, id := range p.ISR {
 				if b := image.Broker(id); id != broker && b != nil && !b.Fenced && !b.InControlledShutdown {
 					left++

@@ -20,7 +20,7 @@ const (
 	heartbeatRetryInterval = 50 * time.Millisecond
 	// shutdownPatience limits the wait for the permission to stop.
 	shutdownPatience = 20 * time.Second
-	// handOverPatience bounds the wait for followers to copy what a stopping broker has.
+	// handOverPatience bounds the wait for followers to copy all records of a stopping broker.
 	handOverPatience = 3 * time.Second
 	// shutdownSilence is how long a stopping broker waits for a controller that does not answer.
 	shutdownSilence = 3 * time.Second
@@ -31,7 +31,8 @@ const (
 func (n *Node) Register(ctx context.Context) error {
 	r := n.registration()
 	if known := n.Image().Broker(n.NodeID); known != nil && n.opts.Logs.WasClean() {
-		// The last stop was clean, so this broker has lost no records and its leaders keep their epochs.
+		// The last stop was clean, so this broker has lost no records, and the partitions that it leads keep their leader
+		// epochs.
 		r.PreviousEpoch = known.Epoch
 	}
 	isNewCluster := len(n.Image().Brokers()) == 0 && len(n.Image().Features()) == 0
@@ -75,9 +76,9 @@ func (n *Node) registration() metadata.BrokerRegistration {
 	return r
 }
 
-// registerAgain registers this broker again if an earlier process of the same broker has replaced its registration,
-// because the request of that process reached the controller late. It recognizes such a registration by a data directory
-// that this process has locked now. It leaves the registration of another broker with the same id alone.
+// registerAgain registers this broker again if its registration has been replaced by that of an earlier process of the same
+// broker, whose request reached the controller late. It recognizes such a registration because it lists a data directory
+// that this process has locked. It does not replace the registration of another broker with the same id.
 func (n *Node) registerAgain(ctx context.Context) {
 	known := n.Image().Broker(n.NodeID)
 	if known == nil || !slices.ContainsFunc(n.opts.Logs.Dirs(), func(d log.DirStatus) bool { return d.Err == nil && slices.Contains(known.LogDirs, d.ID) }) {
@@ -111,8 +112,8 @@ func (n *Node) finalizeFeatures(ctx context.Context) {
 	}
 }
 
-// absentLogDirs returns the directories with which this broker is registered and which it no longer has, if it has
-// replicas whose logs may be there. These directories stay registered, so that later starts know of them too.
+// absentLogDirs returns the directories that are in this broker's registration but are no longer present. It returns none if
+// all of the broker's replicas have a log. The absent directories stay registered, so that later starts know of them too.
 func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 	image := n.Image()
 	known := image.Broker(n.NodeID)
@@ -148,8 +149,8 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 	return absent
 }
 
-// Epoch returns the epoch of this broker's registration. If the controller sends commands, the store can register the
-// broker again by itself, so the epoch comes from the metadata.
+// Epoch returns the broker epoch. If the controller sends commands (ZooKeeper), the store can register the broker again by
+// itself, so the epoch is then read from the metadata.
 func (n *Node) Epoch() int64 {
 	if n.opts.Directed {
 		if registered := n.Image().Broker(n.NodeID); registered != nil {
@@ -159,8 +160,8 @@ func (n *Node) Epoch() int64 {
 	return n.epoch.Load()
 }
 
-// heartbeat sends one heartbeat to the controller, with the failed data directories and replicas of this broker. change
-// sets further fields.
+// heartbeat sends one heartbeat to the controller, with the failed data directories and replicas of this broker. The
+// callback can set further fields before it is sent.
 func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartbeat)) (metadata.BrokerHeartbeatResult, error) {
 	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.leaving.Load()}
 	offline := map[string]protocol.UUID{}
@@ -213,7 +214,8 @@ func (n *Node) Unfence(ctx context.Context) error {
 func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Done) }) }
 
 func (n *Node) keepAlive(ctx context.Context) {
-	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval) // Apache Kafka accepts 0 too
+	// The setting can be 0, as in Apache Kafka.
+	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval)
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var refused, fenced request.RetryLog
@@ -253,7 +255,8 @@ func (n *Node) Resign(ctx context.Context) {
 	if !n.isLast() {
 		n.prepareHandOver(ctx)
 	}
-	// Until the process ends, keepAlive goes on to send heartbeats. They must not ask for leaderships again.
+	// keepAlive continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
+	// and the controller does not give this broker leaderships again.
 	n.leaving.Store(true)
 	answered := time.Now()
 	for ctx.Err() == nil && !n.isLast() && time.Since(answered) < shutdownSilence {

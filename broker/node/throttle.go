@@ -26,11 +26,11 @@ const (
 // stay in sync.
 type copyThrottle struct {
 	c        *request.Context
-	replicas string                          // name of the topic setting that lists them
+	replicas string                          // the name of the topic setting that lists the throttled replicas
 	rate     func(*config.Replication) int64 // bytes per second
 	measure  *quota.Copying
-	// reassigned is true if barnabas.reassignment.bytes.per.second applies too. That limit needs no lists of replicas,
-	// which an interrupted command would leave behind.
+	// reassigned is true if barnabas.reassignment.bytes.per.second applies too. That limit applies to every replica that a
+	// reassignment adds. It needs no lists of throttled replicas, which an interrupted admin command would leave behind.
 	reassigned bool
 }
 
@@ -82,8 +82,8 @@ func (t *copyThrottle) Record(tp protocol.TopicPartition, bytes int64, now time.
 	}
 }
 
-// isListed reports whether a list like 0:1,2:1 (partition:broker) contains the replica of a partition on a broker. The
-// list * contains all.
+// isListed reports whether a list like "0:1,2:1" (partition:broker) contains the replica of a partition on a broker. The
+// list "*" matches all replicas.
 func isListed(list string, partition, broker int32) bool {
 	if strings.TrimSpace(list) == "*" {
 		return true

@@ -14,7 +14,7 @@ type OffsetSearch struct {
 	Done      func(int64, error)
 }
 
-// OffsetSearcher runs searches. Searches at the same leader for the same timestamp go into one request.
+// OffsetSearcher runs offset searches. It combines searches for the same leader and timestamp into one request.
 type OffsetSearcher struct {
 	p      *Peers
 	remote *Sender[OffsetSearch]

@@ -19,11 +19,11 @@ type Peers struct {
 	*request.Context
 	secret *interbroker.Secret
 	dialer atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
-	wg     sync.WaitGroup                     // goroutines that send
+	wg     sync.WaitGroup                     // counts the goroutines of all Senders
 }
 
-// New returns Peers without other brokers; Configure makes connections possible. secret is the secret of the cluster, or
-// nil.
+// New returns Peers that cannot connect to other brokers until Configure is called. The argument secret is the cluster
+// secret, or nil.
 func New(c *request.Context, secret *interbroker.Secret) *Peers {
 	return &Peers{Context: c, secret: secret}
 }

@@ -12,12 +12,12 @@ import (
 
 // SenderOptions define how items become requests.
 type SenderOptions[T any] struct {
-	// Request makes one request of several items.
+	// Request builds one request from several items.
 	Request func([]T) kmsg.Request
 	// Answer handles the response, or the error if there is none. It must finish every item.
 	Answer func([]T, kmsg.Response, error)
-	// Together reports whether next may share a request with the items already taken, of which there is at least one. If
-	// Together is nil, any items may share a request.
+	// Together reports whether the next item may share a request with the items already taken, of which there is at least
+	// one. If Together is nil, any items may share a request.
 	Together func(taken []T, next *T) bool
 }
 
@@ -53,7 +53,7 @@ func NewSender[T any](p *Peers, opts SenderOptions[T]) *Sender[T] {
 	return &Sender[T]{opts: opts, p: p}
 }
 
-// Add queues an item for a broker. Answer gets the item later, from another goroutine.
+// Add queues an item for a broker. SenderOptions.Answer is later called with the item, from another goroutine.
 func (s *Sender[T]) Add(broker int32, item T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

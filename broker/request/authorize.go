@@ -44,8 +44,8 @@ func (c *Context) Authorize(r *server.Request, op acl.Operation, resource acl.Re
 // log. Handlers use it in two cases:
 //
 //   - An answer leaves out what the principal may not see. Handlers then check Allowed.
-//   - One of several rights is enough. Handlers then check !Refused(), which is false too if the authorizer only
-//     reports refusals, and call Authorize for the last right.
+//   - One of several rights is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
+//     lets the request pass, and call Authorize for the last right.
 func (c *Context) Decide(r *server.Request, op acl.Operation, resource acl.Resource) acl.Decision {
 	if !c.listed(r, op, resource.Type) {
 		return acl.Decision{}
@@ -117,8 +117,8 @@ func (c *Context) reportRefusal(r *server.Request, op acl.Operation, resource ac
 	c.refused(action(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
 }
 
-// refused logs and records a refusal, with the command that would allow the request. If a client repeats the request, it
-// gets one log line in ten seconds.
+// refused logs and audits a refusal, together with the command that would allow the request. If a client repeats the
+// request, at most one line is logged every ten seconds.
 func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
 	c.Metrics.RefusedAuthorizations.Add(1)
 	if c.OnRefusal != nil {
@@ -154,8 +154,8 @@ func Event(r *server.Request, kind audit.Kind, outcome audit.Outcome) audit.Even
 		CorrelationID: r.CorrelationID}
 }
 
-// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. If it
-// returns an error for the outcome Begun, they must not be created.
+// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. If
+// it returns an error for the outcome audit.Begun, the topics must not be created.
 func (c *Context) AuditCreation(r *server.Request, outcome audit.Outcome, names []string) error {
 	if !c.Audit.Enabled() || len(names) == 0 {
 		return nil

@@ -66,8 +66,8 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	return dryRun
 }
 
-// Administer calls change, which alters something, and records it in the audit log. With barnabas.audit.fail.closed it
-// records the intention first, and does not call change if that fails.
+// Administer calls the function change, which performs an administrative change, and records the outcome in the audit log.
+// With barnabas.audit.fail.closed it records the intention first, and does not call the function if that fails.
 func (c *Caller) Administer(resource, what string, change func() error) error {
 	log := c.Context.Audit
 	if !log.Enabled() {

@@ -11,7 +11,7 @@ import (
 // Client is the state of one connection that all handlers share. The broker's [server.ConnHandler] embeds it.
 type Client struct {
 	Context *Context
-	Usage   quota.Client // what the client uses of its quotas
+	Usage   quota.Client // the client's usage of its quotas
 
 	// Follower is the id of the broker that fetches as a follower on this connection, plus one; 0 if
 	// none does.
@@ -24,7 +24,7 @@ type Client struct {
 	// goroutine uses them.
 	SoftwareName, SoftwareVersion string
 
-	decisions acl.Cache // what its principal may do
+	decisions acl.Cache // caches the ACL decisions for the client's principal
 	// Exempt means that the request-time quota does not count the current request; see the function Exempt. Only the
 	// reading goroutine uses it.
 	Exempt bool

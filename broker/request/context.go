@@ -20,18 +20,18 @@ type Context struct {
 	NodeID   int32
 	Done     context.Context // ends when the broker stops
 	Logger   *slog.Logger
-	Clock    *clock.Clock // by which sessions, transactions and tokens expire; nil except in tests
+	Clock    *clock.Clock // the clock by which sessions, transactions and tokens expire; nil except in tests
 	Metadata metadata.Store
-	Config   func() *config.Config // the settings in force, with dynamic ones
+	Config   func() *config.Config // returns the effective settings, including dynamic ones
 	Replicas *replication.Manager
 	Sockets  *server.Server // timers and the memory that requests share
 	Quotas   *quota.Manager
 	Metrics  Metrics
 	Deleted  DeletedNames
 
-	Rights   Rights // what each API may ask for
+	Rights   Rights // the rights that each API's handler may check
 	Access   acl.Authorizer
-	ACLs     *acl.StandardAuthorizer // Access, if it is one that has ACLs; else nil
+	ACLs     *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
 	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
 	Audit    *audit.Log              // nil if there is none
 	Refusals audit.Repeats           // rate-limits log lines about denials

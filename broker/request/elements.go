@@ -31,7 +31,8 @@ func BeginElements(r *server.Request, flexible bool, count int) *ElementWriter {
 	return w
 }
 
-// Add appends the only element of resp, and charges it to the budget of the response.
+// Add takes a response whose list has exactly one element, and appends that element to the response being written. It
+// charges the element to the request's budget.
 func (w *ElementWriter) Add(resp kmsg.Response) {
 	w.one = resp.AppendTo(w.one[:0])
 	element := w.one[4+4:] // after the throttle time and the length of the list

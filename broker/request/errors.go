@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// CodeOf returns the Kafka error code that a client gets for a Go error. Only this function converts them. Errors of other
-// packages wrap the code that they mean. An error without a code becomes UNKNOWN_SERVER_ERROR.
+// CodeOf returns the Kafka error code that a client gets for a Go error. Errors of other packages wrap the code that applies
+// to them. An error without a code becomes UNKNOWN_SERVER_ERROR.
 func CodeOf(err error) protocol.ErrorCode {
 	if err == nil {
 		return protocol.None

@@ -10,15 +10,15 @@ import (
 
 // Metrics has the counters of the handlers; [server.Server] has others. Counters only grow.
 type Metrics struct {
-	BytesIn             atomic.Int64 // of records produced
+	BytesIn             atomic.Int64 // bytes of records produced
 	MessagesIn          atomic.Int64
-	BytesOut            atomic.Int64 // of records sent to consumers
-	ReplicationBytesOut atomic.Int64 // of records sent to followers
-	BytesRejected       atomic.Int64 // of records that were too large to be produced
+	BytesOut            atomic.Int64 // bytes of records sent to consumers
+	ReplicationBytesOut atomic.Int64 // bytes of records sent to followers
+	BytesRejected       atomic.Int64 // bytes of records that were rejected as too large
 	Produces            atomic.Int64 // partitions of Produce requests that reached a log
-	Fetches             atomic.Int64 // partitions looked at for Fetch requests
-	FailedProduce       atomic.Int64 // of produces
-	FailedFetch         atomic.Int64 // of fetches
+	Fetches             atomic.Int64 // partitions read for Fetch requests
+	FailedProduce       atomic.Int64 // see CountFailedProduce
+	FailedFetch         atomic.Int64 // see CountFailedFetch
 	ProduceConversion   atomic.Int64
 	FetchConversion     atomic.Int64
 

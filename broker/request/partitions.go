@@ -14,8 +14,8 @@ func (c *Context) Hosted(topic string, n int32) (*replication.Partition, error) 
 	return nil, c.WhyNotHosted(topic, n)
 }
 
-// WhyNotHosted returns the error for a partition without a replica on this broker. If the partition
-// exists, NOT_LEADER_OR_FOLLOWER sends the client back to the metadata. If it does not, the client gives up.
+// WhyNotHosted returns the error for a partition without a replica on this broker. If the partition exists, the error is
+// NOT_LEADER_OR_FOLLOWER, which makes the client refresh its metadata. Otherwise it is UNKNOWN_TOPIC_OR_PARTITION.
 func (c *Context) WhyNotHosted(topic string, n int32) error {
 	if c.Deleted.Has(topic) {
 		return protocol.ErrUnknownTopicOrPartition // the replicas stop before every broker's metadata drops the topic
@@ -26,8 +26,8 @@ func (c *Context) WhyNotHosted(topic string, n int32) error {
 	return protocol.ErrUnknownTopicOrPartition
 }
 
-// NameLeader tells a client that asked the wrong broker which broker leads the partition, and
-// that broker's address on the client's own listener (KIP-951).
+// NameLeader adds a leader hint to the response for a client that sent its request to the wrong broker (KIP-951). It stores
+// the partition's leader in *leader, and appends that broker's address on the client's own listener to *endpoints.
 func (c *Context) NameLeader(r *server.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
 	image := c.Image()
 	p := image.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})

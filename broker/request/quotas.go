@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Use charges an amount to one of the client's quotas. If the client is over the quota, the answer has the throttle time,
-// and the broker mutes the connection for as long after the answer (KIP-219).
+// Use charges an amount to one of the client's quotas. If the client is over the quota, the answer carries the throttle
+// time, and the broker stops reading from the connection for that time (KIP-219).
 func Use(r *server.Request, kind quota.Kind, amount float64) {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(kind) {
@@ -20,8 +20,8 @@ func Use(r *server.Request, kind quota.Kind, amount float64) {
 	Wait(r, c.Usage.Record(c.Context.Quotas, kind, r.Session.Principal.Name, r.ClientID, amount, time.Now()))
 }
 
-// UseTime charges the time of a request to the request-time quota: from its first byte until its handler returned, without
-// any wait after that. The request's own answer may have been sent by then, so the next answer of the connection has the
+// UseTime charges the time of a request to the request-time quota: from its arrival until its handler returned, without any
+// wait after that. The request's own answer may have been sent by then, so the next answer on the connection carries the
 // throttle time.
 func (c *Client) UseTime(conn *server.Conn, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
@@ -39,8 +39,8 @@ func Exempt(r *server.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
 // Wait makes the client wait for at least d after the answer.
 func Wait(r *server.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
 
-// ThrottleMs returns the throttle time of the answer in milliseconds, and mutes the connection for
-// as long. It is called once, when the answer is encoded.
+// ThrottleMs returns the throttle time of the answer in milliseconds, and stops reading from the connection for that time.
+// It is called once, when the answer is encoded.
 func ThrottleMs(r *server.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
 		// As on Apache, a fetch that is over its bandwidth quota is throttled for that alone.
@@ -61,8 +61,9 @@ func SetThrottle(r *server.Request, resp kmsg.Response) {
 	}
 }
 
-// Mutate charges partitions to the client's controller_mutation_rate quota. Clients that are over the quota get an error
-// from version strictFrom on. Older versions do not know this error, so these clients are only throttled (KIP-599).
+// Mutate charges partitions to the client's controller_mutation_rate quota. If the client is over the quota and the request
+// version is at least strictFrom, it returns an error. Clients with older versions do not know this error, so they are only
+// throttled (KIP-599).
 func Mutate(r *server.Request, strictFrom int16, partitions int) error {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
@@ -110,7 +111,7 @@ func NotCreated(r *server.Request, partitions int) {
 	}
 }
 
-// Versions from which a client that is over the quota gets an error (KIP-599).
+// The first request versions in which a client that is over controller_mutation_rate gets an error (KIP-599).
 const (
 	StrictCreateTopics     = 6
 	StrictDeleteTopics     = 5

@@ -3,8 +3,8 @@ package request
 // SessionPartitionMemory is about how many bytes a partition takes in a fetch or share session, without its name.
 const SessionPartitionMemory = 256
 
-// MinSessionMemory is the least memory that all sessions of a kind may take together, even if the limit for requests is
-// lower.
+// MinSessionMemory is a lower bound for the memory limit of all fetch sessions together, and likewise of all share sessions.
+// It applies even if the memory limit for requests is lower.
 const MinSessionMemory = 64 << 20
 
 // NextSessionEpoch returns the session epoch after epoch: 2147483647 is followed by 1 (KIP-227).

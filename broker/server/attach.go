@@ -15,8 +15,8 @@ type Represented struct {
 	Principal auth.Principal
 	Address   netip.Addr // the client's own
 	Listener  string     // the listener on which it authenticated
-	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field above
-	// because that listener does not speak the Kafka protocol.
+	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field
+	// Listener, because the client authenticated on an HTTP listener, which does not speak the Kafka protocol.
 	Endpoints string
 }
 

@@ -17,7 +17,8 @@ type Authenticator interface {
 	// CertificatePrincipal returns the principal of a client that has sent a certificate, on
 	// a listener without SASL.
 	CertificatePrincipal(tls.ConnectionState) (auth.Principal, error)
-	// Gate returns the options of SASL authentication, nil on a listener without SASL.
+	// Gate returns the options for [auth.Gate], which performs SASL authentication. It returns nil on a listener without
+	// SASL.
 	Gate() *auth.GateOptions
 	// AnonymousPrincipal returns the principal of a client that has not authenticated. byAddress reports whether the
 	// principal was chosen by the client's address.

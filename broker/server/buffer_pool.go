@@ -16,7 +16,7 @@ const smallBufferSize = 4 << 10
 // maxBuffers limits how many buffers the connections of a server hold at a time: 64 MiB together.
 const maxBuffers = 1024
 
-// buffer is bufferSize bytes of a pool.
+// buffer is a pooled buffer of bufferSize bytes.
 type buffer struct {
 	bytes []byte
 	pool  *bufferPool

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxInFlight bounds the requests of one connection that have no answer yet. While a client has that many, its next
+	// maxInFlight bounds the requests of one connection that have no answer yet. While a client is at this limit, its next
 	// request is not read.
 	maxInFlight = 1024
 	// maxUnsent bounds the bytes of one connection's answers that wait for its socket. Above it nothing more is read
@@ -37,7 +37,7 @@ type Session struct {
 	Principal     auth.Principal
 	Host          netip.Addr // the peer's address
 	Listener      *Listener
-	TokenID       string // of the delegation token that the client authenticated with; else ""
+	TokenID       string // the id of the delegation token that the client authenticated with, or ""
 	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
 }
 
@@ -63,8 +63,10 @@ type Conn struct {
 	net net.Conn
 	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
 
-	gate            *auth.Gate           // of a SASL listener; used by the reading goroutine alone
-	hasProcessor    bool                 // holds a processor slot, see acquireProcessor; used by the reading goroutine alone
+	gate *auth.Gate // the SASL state machine, nil without SASL; used by the reading goroutine alone
+	// Set while holding a slot for CPU-heavy authentication work, see acquireProcessor; used by the reading goroutine
+	// alone.
+	hasProcessor    bool
 	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool          // authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
@@ -100,13 +102,13 @@ type Conn struct {
 	send sender // used only by the goroutine that has set the writing flag
 
 	mu       sync.Mutex
-	room     sync.Cond // on mu: fewer requests in flight, fewer unsent bytes, or closed
-	head     *Request  // the oldest request whose answer has not moved to out
+	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
+	head     *Request  // the head of the request queue: the oldest request whose answer has not moved to Conn.out
 	tail     *Request
 	inFlight int
 	inline   *Request // the request whose handler is running on the reading goroutine
 	out      output   // answers in order, not yet taken by a writer
-	spare    output   // the writer's other buffer
+	spare    output   // swapped with Conn.out when a writer takes the answers, so that buffers are reused
 	writing  bool     // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
 	sent     int64    // coarse time of the last write progress; valid while a writer is active
 	unsent   int      // bytes in the output buffer or being written
@@ -186,7 +188,7 @@ func (c *Conn) serve() {
 	c.releaseArrival()
 }
 
-// badFrameError is the reason why bytes that have arrived are not a valid request.
+// badFrameError says why the bytes that have arrived are not a valid request.
 type badFrameError struct{ reason string }
 
 func (e *badFrameError) Error() string { return e.reason }
@@ -195,8 +197,8 @@ func badFrame(format string, args ...any) error {
 	return &badFrameError{fmt.Sprintf(format, args...)}
 }
 
-// readLoop reads and starts requests until the connection ends. The outer loop waits for bytes. The inner loop starts
-// every request that has arrived completely. After that, flush sends all ready responses in one write.
+// readLoop reads and starts requests until the connection ends. The outer loop waits for bytes. The inner loop starts every
+// request that has arrived completely. After that, Conn.flush sends all ready responses in one write.
 func (c *Conn) readLoop() error {
 	for {
 		if err := c.fillMeasured(); err != nil {
@@ -205,7 +207,7 @@ func (c *Conn) readLoop() error {
 		c.readAt = time.Now()
 		for {
 			if !c.hasFrame() {
-				c.handler.Flush() // held-back requests point into the buffer, which nextFrame may move
+				c.handler.Flush() // requests that the handler has held back point into the buffer, which nextFrame may move
 			}
 			frame, err := c.nextFrame()
 			if err != nil {
@@ -243,8 +245,8 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// fillMeasured calls fill and measures how fast a partially received request is arriving. The connection counts as active
-// only when a request is complete, or when enough of it has arrived to meet minRequestRate.
+// fillMeasured reads more bytes with Conn.fill, and measures how fast a partially received request is arriving. The
+// connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
 func (c *Conn) fillMeasured() error {
 	have := c.end - c.start
 	if have == 0 {

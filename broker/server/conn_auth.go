@@ -68,8 +68,8 @@ func (c *Conn) beginAuthentication() error {
 	return nil
 }
 
-// beginsWithTLS reports whether the first byte is that of a TLS handshake, 22, without consuming it. A Kafka request
-// that begins with 22 would have more than 350 MB.
+// beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
+// request cannot be mistaken for one: if its size field began with 22, it would be larger than 350 MB.
 func (c *Conn) beginsWithTLS() (bool, error) {
 	c.tcp.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
 	first, err := c.peek()
@@ -98,7 +98,7 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 }
 
 // serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] if the
-// listener authenticates other clients (recorded is true), or if its address determines its principal.
+// listener authenticates other clients (the argument recorded is true), or if its address determines its principal.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
 	c.server.unauthenticated.leave(c)
@@ -139,7 +139,8 @@ func (c *Conn) setAuthenticated(who auth.Identity, previous *auth.Identity) erro
 	return c.setSession(who, previous, true)
 }
 
-// setSession changes the session.
+// setSession replaces the connection's session with one for the given identity, and reports the authentication to the
+// handler.
 func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authenticated bool) error {
 	c.server.unauthenticated.leave(c)
 	c.server.Metrics.Authentications.Add(1)
@@ -174,7 +175,7 @@ func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, 
 	}
 }
 
-// startAuthTimer closes the connection if its client does not authenticate in time.
+// startAuthTimer starts the timer that closes the connection if its client does not authenticate in time.
 func (c *Conn) startAuthTimer() {
 	c.authPending.Store(true)
 	c.server.Timers.Stop(&c.authTimer)
@@ -325,8 +326,8 @@ func (c *Conn) authenticationRequest(frame []byte) *Request {
 	return r
 }
 
-// closeDelayed closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer right
-// before. During the delay nothing is read and the connection holds no buffer.
+// closeDelayed closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer just
+// before closing. During the delay nothing is read and the connection holds no buffer.
 func (c *Conn) closeDelayed(frame []byte, v *auth.Verdict) error {
 	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
 	if v.Answer == nil && v.Code != protocol.None {

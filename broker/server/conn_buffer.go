@@ -14,7 +14,7 @@ const maxPartial = 2 << 10
 // largeRequest is the size above which a request waits for memory before the rest of it is read.
 const largeRequest = 1 << 20
 
-// arrivalPatience is how long a large request waits for that memory at most.
+// arrivalPatience is the longest time that a large request waits for that memory.
 const arrivalPatience = 30 * time.Second
 
 // maxArrival is how long a large request counts against the memory limit while it is being received. Without this bound, a
@@ -44,8 +44,8 @@ func (c *Conn) fill() error {
 	return nil
 }
 
-// tryRead is one attempt of fill to read. The poller calls it. It returns false if the poller must wait until the socket
-// is readable and call it again.
+// tryRead makes one read attempt for Conn.fill. Go's network poller calls it. It returns false if the poller must wait until
+// the socket is readable and then call it again.
 func (c *Conn) tryRead(fd uintptr) bool {
 	if c.buf == nil {
 		c.getBuffer()
@@ -76,8 +76,8 @@ func (c *Conn) tryRead(fd uintptr) bool {
 	}
 }
 
-// fillPlain is fill for a transport that is not a bare socket, such as TLS. Between requests it waits with a small
-// buffer of its own.
+// fillPlain is like Conn.fill, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
+// small buffer of its own.
 func (c *Conn) fillPlain() error {
 	if c.start == c.end && c.buf != nil {
 		c.releaseBuffers()
@@ -127,7 +127,8 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	if c.restricted() {
 		return nil, c.makeSmallRoom(4 + size)
 	}
-	if size > largeRequest && c.received == nil && have > min(bufferSize, len(c.buf))/2 { // before the buffer grows
+	// Reserve the memory before the buffer grows.
+	if size > largeRequest && c.received == nil && have > min(bufferSize, len(c.buf))/2 {
 		if err := c.admitArrival(int64(size)); err != nil {
 			return nil, err
 		}
@@ -136,8 +137,8 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	return nil, nil
 }
 
-// admitArrival waits until there is memory for a large request that has begun to arrive. The gate is told of the delay,
-// so that it does not count against the client.
+// admitArrival waits until there is memory for a large request that has begun to arrive. The SASL gate is notified of the
+// delay, so that the delay does not count against the client.
 func (c *Conn) admitArrival(size int64) error {
 	if err := c.waitMuted(); err != nil { // wait out any throttling first, before memory is reserved
 		return err

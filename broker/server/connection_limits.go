@@ -13,7 +13,7 @@ import (
 
 // connectionLimits counts connections, and decides when the next one may be accepted:
 //
-//   - max.connections, of the broker or one listener: the acceptor waits for a free place,
+//   - max.connections, of the broker or one listener: the acceptor waits for a free slot,
 //     and later connections wait in the system's queue;
 //   - max.connection.creation.rate, of the broker or one listener: the acceptor sleeps, at
 //     most one window for one connection;
@@ -25,23 +25,24 @@ import (
 // Lock order: mu is a leaf.
 type connectionLimits struct {
 	// Constant after newConnectionLimits.
-	window  time.Duration // of a rate
-	windows int           // that a rate is averaged over
+	window  time.Duration // the length of one sampling window for connection rates
+	windows int           // the number of windows that a rate is averaged over
 	now     func() time.Time
 	logger  *slog.Logger
 	// The largest number of connections for which there are file descriptors. It works like max.connections, but no
 	// setting can raise it.
 	maxFiles int
 
-	mu          sync.Mutex
-	room        sync.Cond // on mu: a slot is free, a delay is over, the settings have changed, or closed
-	waiting     int       // number of acceptors blocked in admit
+	mu sync.Mutex
+	// room uses mu. It is signaled when a slot is free, a delay is over, the settings change or the server closes.
+	room        sync.Cond
+	waiting     int // number of acceptors blocked in admit
 	closed      bool
 	settings    *Settings
 	perIP       map[netip.Addr]int
 	overrides   map[netip.Addr]int // max.connections.per.ip.overrides, by address
 	warned      time.Time          // when the lack of file descriptors was last logged
-	resolutions int                // number of the newest settings, so that a late name resolution for older ones is dropped
+	resolutions int                // counts the changes of settings, so that a late name resolution for older settings is dropped
 	total       int
 	rate        connectionRate
 	listeners   map[string]*listenerLimit
@@ -92,8 +93,8 @@ func (l *connectionLimits) exempt(own *listenerLimit) bool {
 	return own.interBroker && len(l.listeners) > 1
 }
 
-// configure puts settings in force. Host names among the overrides are resolved in the background, and take effect when
-// they are found.
+// configure applies new settings. Host names among the overrides are resolved in the background, and take effect once they
+// are resolved.
 func (l *connectionLimits) configure(ctx context.Context, s *Settings) {
 	overrides, names := map[netip.Addr]int{}, map[string]int{}
 	for host, n := range s.MaxConnectionsPerIPOverrides {
@@ -158,8 +159,8 @@ const (
 	connectionsClosed                   // the broker is stopping
 )
 
-// admit waits until the listener may serve another connection, and counts it unless it is refused. evict reports that
-// there are too many connections now, so that one of another listener must be closed.
+// admit waits until the listener may serve another connection, and counts the connection unless it is refused. The result
+// evict is true if there are now too many connections, so that a connection of another listener must be closed.
 func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connectionVerdict, evict bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -240,7 +241,7 @@ func (l *connectionLimits) excess() int {
 	return l.total - l.maxConnections()
 }
 
-// close makes admit return in all acceptors that wait.
+// close makes admit return in all goroutines that are blocked in it.
 func (l *connectionLimits) close() {
 	l.mu.Lock()
 	l.closed = true
@@ -268,7 +269,7 @@ func (l *connectionLimits) record(r *connectionRate, perSecond int, now time.Tim
 // connectionRate is the number of connections per second over the last windows, as computed by Kafka's Rate. Windows
 // before the first connection count as empty, so a burst at the start is let through.
 type connectionRate struct {
-	counts []int64 // a ring by number of window
+	counts []int64 // a ring buffer of connection counts, indexed by window number
 	newest int64   // number of the newest window; 0: none yet
 }
 

@@ -49,15 +49,15 @@ func (c *Conn) begin(frame []byte) error {
 	return nil
 }
 
-// drop returns a request that was never begun to the pool, and releases the memory that it was admitted with.
+// drop returns a request that was never passed to the handler to the pool, and releases the memory that was reserved for it.
 func (r *Request) drop() {
 	r.Conn.server.Memory.Release(r.admitted)
 	r.reset()
 	requests.Put(r)
 }
 
-// decode checks a body against its schema, waits for the memory that it will take, and decodes a copy with kmsg. So the
-// message does not refer to the connection's buffer.
+// decode checks the body against its schema, waits for the memory that the request will need, and decodes a copy of the body
+// with kmsg. Because it is a copy, the message does not refer to the connection's buffer.
 func (r *Request) decode() (err error) {
 	defer fault.Recover(&err)
 	memoryLimit := r.Conn.server.Memory.oneLimit
@@ -87,11 +87,12 @@ func (r *Request) decode() (err error) {
 	return r.Msg.ReadFrom(append([]byte(nil), r.Body...))
 }
 
-// maxRepeatedNames is how many bytes the long names of a small request may take if each is repeated for all its elements.
+// maxRepeatedNames is the limit that CheckRepeated applies to small requests, in bytes.
 const maxRepeatedNames = 16 << 20
 
-// CheckRepeated returns an error if a request has very long names with very many elements below them; see
-// [schema.Repeated]. A megabyte could otherwise stand for gigabytes of error messages and audit events.
+// CheckRepeated returns an error if a request combines very long names with very many elements, such as a long topic name
+// with many partitions. The argument is the size that the names would have if each were repeated for all its elements; see
+// [schema.Repeated]. A request of one megabyte could otherwise produce gigabytes of error messages and audit events.
 func (r *Request) CheckRepeated(bytes int) error {
 	if bytes > max(maxRepeatedNames, 4*len(r.Body)) {
 		return fmt.Errorf("its long names would take %d MiB if they were repeated for each of their elements", bytes>>20)
@@ -110,8 +111,8 @@ func (c *Conn) acquireMemory(memory int64) {
 	c.server.Memory.acquire(memory)
 }
 
-// elementMemory is roughly the memory for one element of an array until the request is answered. A few bytes that name a
-// partition, a group or a resource become a struct, an entry of an index, and a part of the answer.
+// elementMemory is roughly the memory that one array element of a request takes until the request is answered. A few bytes
+// that name a partition, a group or a resource become a struct, an entry of an index, and a part of the answer.
 const elementMemory = 256
 
 // maxWork is how much memory the elements of a request of up to 1 MB may take until it is answered. The limit grows in

@@ -25,10 +25,10 @@ type Handler interface {
 type ConnHandler interface {
 	// API returns the API that the connection's listener serves under a key, nil if there is none.
 	API(key int16) *API
-	// Handle begins a request. It answers it at once or later; see [Request].
+	// Handle starts to process a request. It answers the request at once or later; see [Request].
 	Handle(r *Request)
-	// Flush begins the requests that Handle has held back. It is called before the buffer that contains them is reused,
-	// and before the connection waits.
+	// Flush processes the requests that Handle has held back in order to batch them. It is called before the buffer that
+	// contains them is reused, and before the connection waits.
 	Flush()
 	// BeforeReply is called with each answer that is given to [Request.Reply].
 	BeforeReply(r *Request, resp kmsg.Response)
@@ -41,17 +41,17 @@ type API struct {
 	Key      int16
 	Name     string // Kafka's, e.g. "ListOffsets"
 	Min, Max int16  // versions served
-	// OwnDecoder means that Handle decodes the body itself, by a decoder whose memory use is bounded by its
-	// construction. For all other APIs the server checks the body against the schema and decodes it into Request.Msg.
+	// OwnDecoder means that the handler decodes the body itself, with a decoder whose memory use is bounded by design. For
+	// all other APIs the server checks the body against the schema and decodes it into Request.Msg.
 	OwnDecoder bool
 }
 
 // Serves reports whether the API has the version.
 func (a *API) Serves(version int16) bool { return version >= a.Min && version <= a.Max }
 
-// Authentication is one attempt to authenticate, or a client that is served without one.
+// Authentication describes one attempt to authenticate, or a client that is served without authentication.
 type Authentication struct {
-	Mechanism string         // of SASL, or one of the names below
+	Mechanism string         // the name of a SASL mechanism, or one of the constants below
 	Principal auth.Principal // the client's principal now; zero if the attempt failed
 	Previous  auth.Principal // the principal before this attempt, if it was another one; else zero
 	Err       error          // why the attempt failed, or nil

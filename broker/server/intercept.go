@@ -24,7 +24,7 @@ func (r *Request) intercepted() {
 // SendAnswer sends the answer that was intercepted.
 func (r *Request) SendAnswer() { r.Conn.complete(r) }
 
-// DropAnswer drops the answer that was intercepted. The request then needs another.
+// DropAnswer drops the answer that was intercepted. The caller must then give the request another answer.
 func (r *Request) DropAnswer() {
 	r.releaseAttachments()
 	clear(r.Attachments)

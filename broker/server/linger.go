@@ -16,8 +16,8 @@ var lingerAt = [...]time.Duration{20 * time.Millisecond, 80 * time.Millisecond, 
 // lingerMaxBytes is how much a client may still send between the last answer and the close.
 const lingerMaxBytes = 256 << 10
 
-// closeLater closes the connection after the delay. If there is an answer, it is sent right before. During the delay the
-// connection has a timer, but no goroutine and no buffer.
+// closeLater closes the connection after the delay. If there is an answer, it is sent just before closing. During the delay
+// the connection has a timer, but no goroutine and no buffer.
 func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error {
 	c.handler.Flush() // held-back requests point into the buffer that is released below
 	c.start, c.end = 0, 0
@@ -32,7 +32,7 @@ func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error 
 			c.close()
 			return
 		}
-		go c.lastAnswer(r, answer) // the socket may be full of earlier answers
+		go c.lastAnswer(r, answer) // use a goroutine, because the write may block behind earlier answers
 	})
 	return errClosingLater
 }
@@ -49,9 +49,9 @@ func (c *Conn) lastAnswer(r *Request, answer []byte) {
 	c.flush()
 }
 
-// linger closes a connection whose last answer has been sent. It closes our direction at once, and the socket when the
-// client has closed its side or after a second. If the socket were closed with unread bytes in it, the system would
-// reset the connection, and the client might never see the answer.
+// linger closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
+// socket when the client has closed its side or after a second. If the socket were closed with unread bytes in it, the
+// operating system would reset the connection, and the client might never see the answer.
 //
 // The caller has set c.writing, and no goroutine writes to the connection any more.
 func (c *Conn) linger() {
@@ -66,8 +66,8 @@ func (c *Conn) linger() {
 	c.checkLinger(0, lingerMaxBytes)
 }
 
-// checkLinger discards what the client has sent, and either closes the connection or schedules the next check. n is the
-// number of this check. left is how many more bytes the client may send.
+// checkLinger discards what the client has sent, and either closes the connection or schedules the next check. The argument
+// n is the index of this check in lingerAt, and the argument left is how many more bytes the client may send.
 func (c *Conn) checkLinger(n, left int) {
 	over := n == len(lingerAt)
 	if !over {

@@ -20,8 +20,7 @@ type ListenerOptions struct {
 	Host          string // empty: all interfaces
 	Port          int    // 0: any free one
 	Authenticator Authenticator
-	// InterBroker exempts the listener from the limits on all connections, unless it is the
-	// only one.
+	// InterBroker exempts the listener from the broker-wide connection limits, unless it is the only listener.
 	InterBroker bool
 
 	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 uses the system's default
@@ -36,8 +35,8 @@ type Listener struct {
 	authenticates bool // clients have to authenticate, or to do a TLS handshake
 	interBroker   bool
 	net           net.Listener
-	endpoints     string // see Endpoints; empty: name
-	attached      bool   // for a Represented client: there is no socket, and no limit on connections counts it
+	endpoints     string // see Listener.Endpoints; if empty, the listener's own name is used
+	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
 }
 
 // Name returns the listener's name.
@@ -53,8 +52,8 @@ func (l *Listener) Addr() *net.TCPAddr { return l.net.Addr().(*net.TCPAddr) }
 // Open returns how many connections the listener has.
 func (l *Listener) Open() int { return l.server.connections.open(l.name) }
 
-// keepAliveSeconds is how long a connection is silent before TCP probes it, and the time between probes. After
-// keepAliveProbes without an answer the client's host counts as gone.
+// keepAliveSeconds is how long a connection may be silent before TCP probes it, and also the time between probes. After
+// keepAliveProbes unanswered probes, the client's host is considered gone.
 const (
 	keepAliveSeconds = 15
 	keepAliveProbes  = 9
@@ -142,7 +141,8 @@ func (s *Server) serve(l *Listener, nc net.Conn) bool {
 	s.conns[c] = struct{}{}
 	s.wg.Add(1)
 	if l.authenticates {
-		s.unauthenticated.enter(c) // before another goroutine can close the connection, which calls leave
+		// Do this under s.mu, so that no other goroutine can close the connection and remove it from the lists first.
+		s.unauthenticated.enter(c)
 	}
 	s.mu.Unlock()
 	if !l.attached {
@@ -226,9 +226,9 @@ func (s *Server) sweep(ctx context.Context) {
 // flood of connections does not use up our file descriptors.
 const maxLingering = 1000
 
-// tooManyFrom applies the quota of an address on new connections (KIP-612), and reports whether the connection exceeds
-// it. As on Apache Kafka such a connection is not closed at once but after a delay of at most one window. This slows
-// down clients that connect again as soon as they are refused.
+// tooManyFrom applies the connection creation quota of the client's address (KIP-612), and reports whether the connection
+// exceeds it. As in Apache Kafka, such a connection is not closed at once but after a delay of at most one quota window.
+// This slows down clients that connect again as soon as they are refused.
 func (s *Server) tooManyFrom(nc net.Conn) bool {
 	d := s.handler.ConnectionDelay(peerAddr(nc))
 	if d == 0 {

@@ -22,7 +22,7 @@ type MemoryPool struct {
 	mu      sync.Mutex
 	room    sync.Cond
 	closed  bool
-	// Waiting requests are numbered. turn is the number that is admitted next, nextTurn the next one to hand out.
+	// The ticket number that is admitted next, and the next ticket number to hand out.
 	turn, nextTurn uint64
 }
 
@@ -77,7 +77,7 @@ func (p *MemoryPool) acquireFor(size int64, most time.Duration) (release func())
 	}
 }
 
-// tryAcquire takes size if it fits and no other request waits.
+// tryAcquire reserves size bytes without waiting, if they fit and no other request is waiting.
 func (p *MemoryPool) tryAcquire(size int64) bool { return p.waiting.Load() == 0 && p.take(size) }
 
 func (p *MemoryPool) take(size int64) bool {
@@ -92,7 +92,8 @@ func (p *MemoryPool) take(size int64) bool {
 	}
 }
 
-// add takes size without waiting, for a response that grows, even beyond the limit. Other requests then wait.
+// add reserves size bytes without waiting, even beyond the limit. It is for a response that grows. Other requests then have
+// to wait.
 func (p *MemoryPool) add(size int64) { p.held.Add(size) }
 
 // HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
@@ -102,7 +103,7 @@ func (p *MemoryPool) HasRoomToWait() bool {
 	return p.waiting.Load() == 0 && p.held.Load() <= p.limit/2
 }
 
-// Release gives back what acquire took.
+// Release returns reserved memory to the pool.
 func (p *MemoryPool) Release(size int64) {
 	if size == 0 {
 		return

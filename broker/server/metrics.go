@@ -13,22 +13,22 @@ var LatencyBuckets = [...]time.Duration{
 	500 * time.Millisecond, time.Second, 5 * time.Second, 30 * time.Second,
 }
 
-// MaxAPIKey is more than the key of any API.
+// MaxAPIKey is an exclusive upper bound on API keys.
 const MaxAPIKey = 128
 
-// Metrics are what a server counts. Counters only grow.
+// Metrics holds the counters of a server. Counters only grow.
 type Metrics struct {
 	APIs [MaxAPIKey]APIMetrics // by key
 
-	SendfileBytes      atomic.Int64 // of log files, sent by sendfile
+	SendfileBytes      atomic.Int64 // bytes of log files that were sent by sendfile
 	Connections        atomic.Int64 // accepted since the start
-	RefusedConnections atomic.Int64 // by a limit
+	RefusedConnections atomic.Int64 // refused by a connection limit
 	BadFrames          atomic.Int64
 	SlowRequests       atomic.Int64 // connections closed because a request arrived too slowly
 	StalledAnswers     atomic.Int64 // connections closed because the client did not read its responses
-	Panics             atomic.Int64 // that ended a connection
+	Panics             atomic.Int64 // panics that ended a connection
 
-	Authentications       atomic.Int64 // that succeeded
+	Authentications       atomic.Int64 // successful authentications
 	FailedAuthentications atomic.Int64
 	ExpiredSessions       atomic.Int64
 }
@@ -37,7 +37,7 @@ type Metrics struct {
 // versions, such as those of a newer client's ApiVersions request.
 const versionSlots = 25
 
-// APIMetrics are what a server counts of one API.
+// APIMetrics holds the request counts and latencies of one API.
 type APIMetrics struct {
 	Versions [versionSlots]atomic.Int64 // requests by version
 	Nanos    atomic.Int64

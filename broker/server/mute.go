@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Mute stops the reading of requests from the connection for d, by the monotonic clock.
+// Mute stops the reading of requests from the connection for the duration d. Quotas use it to throttle clients.
 func (c *Conn) Mute(d time.Duration) {
 	until := int64(time.Since(c.server.started) + d)
 	for {

@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// sendfileSlice is how many bytes one sendfile call may send. It is large enough that the cost of the calls does not
-// matter, and small enough that a fast client does not block the poller's callback for long. Smaller slices cost up to a
-// third more processor time, and writes from a mapped file up to half as much again.
+// sendfileSlice is how many bytes one sendfile call may send. It is large enough that the cost of the calls does not matter,
+// and small enough that a fast client does not block the poller's callback for long. Smaller slices cost up to a third more
+// processor time, and writing from a memory-mapped file instead costs up to 50% more.
 const sendfileSlice = 256 << 10
 
 // errRegionShort means that a log file ended before the end of a region that it should contain.
@@ -22,7 +22,7 @@ type output struct {
 	buffer  *buffer      // the pooled buffer that backs the slice above, or nil
 	regions []Attachment // their At fields are positions in the slice above
 	size    int          // total size, including regions
-	hangUp  bool         // close the connection after it
+	hangUp  bool         // close the connection after this output has been sent
 }
 
 func (o *output) empty() bool { return o.size == 0 && !o.hangUp }
@@ -183,7 +183,8 @@ func (c *Conn) write(b []byte, more bool) error {
 	return s.err
 }
 
-// tryBytes sends as much as the socket takes. It returns false if the poller must wait until the socket takes more.
+// tryBytes sends as many bytes as the socket accepts. It returns false if Go's network poller must wait until the socket is
+// writable again.
 func (s *sender) tryBytes(fd uintptr) bool {
 	for len(s.bytes) > 0 {
 		n, err := sendMore(int(fd), s.bytes)

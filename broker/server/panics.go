@@ -19,7 +19,7 @@ func (s *Server) ReportFault(err error, attributes ...any) {
 	}
 }
 
-// reportFault is ReportFault for what a client has sent.
+// reportFault calls [Server.ReportFault] with the connection's details, for a panic caused by a client's input.
 func (c *Conn) reportFault(err error) {
 	c.server.ReportFault(err, "peer", c.peer.String(), "listener", c.listener.name, "connection", c.id)
 }

@@ -13,7 +13,7 @@ type Pressure struct {
 	// in that case.
 	Waiting           bool
 	Busiest           netip.Addr // the address with the most open connections
-	BusiestOpen, Open int        // open connections of that address, and of all
+	BusiestOpen, Open int        // the number of open connections from the address Busiest, and in total
 }
 
 // Pressure returns the current effect of the connection limits. It is safe for concurrent use.

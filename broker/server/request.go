@@ -19,14 +19,14 @@ import (
 type Request struct {
 	Conn          *Conn
 	API           *API
-	Session       *Session // of the client, at the moment when the request was begun
+	Session       *Session // the client's session at the moment when the request started
 	Key           int16
 	Version       int16
 	CorrelationID int32
 	ClientID      string
 	Received      time.Time
-	Throttle      time.Duration // for the handler: how long the client has to wait for its quotas
-	Exempt        bool          // for the handler: no quota on request time counts it
+	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
+	Exempt        bool          // set by the handler: the request does not count against the request-time quota
 
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
 	// must copy what it needs later.
@@ -37,9 +37,9 @@ type Request struct {
 	// is included in that size.
 	Encoded     []byte
 	Attachments []Attachment
-	Scratch     []byte // bytes of attachments
+	Scratch     []byte // holds the bytes of attachments that are not regions of log files
 
-	Budget // of the response; see Charge
+	Budget // the cost of the response so far; see Charge
 
 	// onClose, if set, is called when the connection closes before the answer, with no
 	// lock held; it runs at most once. Guarded by conn.mu.
@@ -81,7 +81,7 @@ func (r *Request) Reply(resp kmsg.Response) {
 	r.ReplyEncoded()
 }
 
-// BeginResponse returns the buffer of the answer after the four bytes for the size and the response header.
+// BeginResponse resets the response buffer, appends four bytes for the size and the response header, and returns the buffer.
 func (r *Request) BeginResponse(flexible bool) []byte {
 	b := append(r.Encoded[:0], 0, 0, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(r.CorrelationID))
@@ -145,9 +145,9 @@ func (r *Request) AcquireMemory(size int64) {
 // for larger requests.
 const maxResponseMemory = 20 << 20
 
-// Charge counts bytes that a growing response takes. They count into the Budget and into the memory that all requests
-// share, but Charge never waits. It reports whether the response may grow further; if not, the handler refuses the remaining elements with
-// ErrResponseTooLarge.
+// Charge accounts for bytes that are added to the response. They count against the request's Budget and against the memory
+// that all requests share, but Charge never waits. It reports whether the response may grow further; if not, the handler
+// refuses the remaining elements with ErrResponseTooLarge.
 func (r *Request) Charge(size int) bool {
 	r.Spend(size)
 	if size > 0 {
@@ -159,7 +159,7 @@ func (r *Request) Charge(size int) bool {
 	return r.spent < max(maxResponseMemory, maxResponseMemory>>20*len(r.Body))
 }
 
-// ErrResponseTooLarge refuses an element of a request when Charge reports false.
+// ErrResponseTooLarge is the error for the remaining elements of a request once Charge has returned false.
 var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
 
 // DetachMemory drops the decoded message and transfers r's memory reservation to the caller. It returns the number of

@@ -20,15 +20,15 @@ type Options struct {
 	Handler  Handler
 	Settings Settings
 	Logger   *slog.Logger // nil: discards
-	Repeats  Repeats      // nil: every line is written
+	Repeats  Repeats      // rate-limits repeated log lines; if nil, every line is written
 
-	MaxRequestBytes    int   // socket.request.max.bytes; 100 MiB
-	RequestMemoryBytes int64 // queued.max.request.bytes; room for a few of the largest requests
+	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
+	RequestMemoryBytes int64 // queued.max.request.bytes; by default there is room for a few of the largest requests
 	// ReservedFiles is how many file descriptors of the process are reserved for logs, checkpoints and the metadata
 	// store. Connections do not use them, whatever max.connections is.
 	ReservedFiles int
-	RateWindow    time.Duration // of connection creation rates; 1 s
-	RateWindows   int           // that a rate is averaged over; 11
+	RateWindow    time.Duration // the sampling window for connection creation rates; default 1 s
+	RateWindows   int           // the number of windows that a rate is averaged over; default 11
 }
 
 // Settings of a Server that can change while it runs, see [Server.Configure].
@@ -49,10 +49,10 @@ type ListenerSettings struct {
 	MaxConnectionCreationRate int // listener.name.<l>.max.connection.creation.rate
 }
 
-// Repeats decides which of many equal log lines are written.
+// Repeats rate-limits log lines that are repeated many times.
 type Repeats interface {
-	// Say reports whether to write the line now, and how many were left out since the last one. client is the client
-	// that has caused the line, empty if it is not known.
+	// Say reports whether to write the line now, and how many such lines were suppressed since the last one. The argument
+	// client identifies the client that caused the line; it is empty if that is not known.
 	Say(client, kind, detail string, now time.Time) (skipped int64, ok bool)
 }
 
@@ -80,10 +80,10 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
-	arrivals        *MemoryPool // of large requests that are being received
+	arrivals        *MemoryPool // the memory of large requests that are still being received
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
-	coarseNow       atomic.Int64 // seconds; good to one second
+	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
 	authTimeout     atomic.Int64 // authTimeout, in nanoseconds; only tests change it
 	timeEach        atomic.Bool  // see TimeEachRequest
 
@@ -125,8 +125,8 @@ func New(o Options) *Server {
 	return s
 }
 
-// connectionFiles returns how many file descriptors connections may use, of a limit for the whole process. It is a
-// quarter of the limit at least, because every client needs several connections.
+// connectionFiles returns how many file descriptors connections may use, given the limit for the whole process. The result
+// is at least a quarter of that limit, because every client needs several connections.
 func connectionFiles(limit uint64, reserved int) int {
 	files := int(min(limit, math.MaxInt32))
 	return max(files-reserved, files/4, 1)
@@ -136,15 +136,15 @@ type everyLine struct{}
 
 func (everyLine) Say(_, _, _ string, _ time.Time) (int64, bool) { return 0, true }
 
-// Configure puts changed settings in force, and closes connections that exceed the new limits.
+// Configure applies changed settings, and closes connections that exceed the new limits.
 func (s *Server) Configure(settings Settings) {
 	s.settings.Store(&settings)
 	s.connections.configure(s.ctx, &settings)
 	s.closeExcess()
 }
 
-// TimeEachRequest sets how requests that arrived in the same read are timed. If on is true, each request's time starts
-// when the previous request has been handled. Otherwise it starts at the read. Request-time quotas need on to be true.
+// TimeEachRequest sets how requests that arrived in the same read are timed. If it is enabled, each request's time starts
+// when the previous request has been handled. Otherwise it starts at the read. Request-time quotas need it enabled.
 func (s *Server) TimeEachRequest(on bool) { s.timeEach.Store(on) }
 
 // Serve begins to accept connections.
@@ -225,6 +225,6 @@ func requestMemory(configured int64, maxRequestBytes int, processLimit int64) (a
 	return min(one, processLimit/2), one
 }
 
-// minRequestMemory is a lower bound for the limit on a single request. If there is no setting, it is also one for the
-// limit on all requests together, unless the process has a low memory limit.
+// minRequestMemory is a lower bound for the memory limit of a single request. If queued.max.request.bytes is not set, it is
+// also a lower bound for the limit on all requests together, unless the process has a low memory limit.
 const minRequestMemory = 512 << 20

@@ -9,10 +9,10 @@ import (
 // is closed. It is longer than clients wait for a response, which most of them measure from the first byte that they send.
 const slowRequestWindow = time.Minute
 
-// minRequestRate is how many bytes per second of a request must arrive in that time.
+// minRequestRate is the minimum rate, in bytes per second, at which a request must arrive during a slowRequestWindow.
 const minRequestRate = 512
 
-// maxResponseStall is how long a client may read nothing of a response.
+// maxResponseStall is how long a client may go without reading any bytes of a response before its connection is closed.
 const maxResponseStall = 10 * time.Minute
 
 // slowRequest measures how fast the rest of a partially received request arrives. Only time spent waiting for the client

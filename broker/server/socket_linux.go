@@ -75,8 +75,9 @@ func (c *Conn) peek() (byte, error) {
 	return first[0], nil
 }
 
-// discardArrived reads and drops the bytes that have arrived, without waiting for more. left is how many more bytes the
-// client may send. over is true if that allowance is used up or the client has closed the connection.
+// discardArrived reads and drops the bytes that have arrived, without waiting for more. The argument is how many bytes the
+// client may still send, and the first result is what remains of that allowance. The second result is true if the allowance
+// is used up or the client has closed the connection.
 func (c *Conn) discardArrived(most int) (left int, over bool) {
 	raw, err := c.tcp.SyscallConn()
 	if err != nil {

@@ -20,7 +20,7 @@ func readSocket(int, []byte) (int, error)         { return 0, errors.ErrUnsuppor
 func sendMore(int, []byte) (int, error)           { return 0, errors.ErrUnsupported }
 func sendFile(int, int, *int64, int) (int, error) { return 0, errors.ErrUnsupported }
 
-// listenConfig has Go set keep-alive on each connection. The receive buffer has the system's default size.
+// listenConfig makes Go's net package set keep-alive on each connection. The receive buffer has the system's default size.
 func listenConfig(*ListenerOptions) *net.ListenConfig {
 	return &net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: keepAliveSeconds * time.Second, Interval: keepAliveSeconds * time.Second, Count: keepAliveProbes,
@@ -58,8 +58,9 @@ func (p *peekedConn) Read(b []byte) (int, error) {
 	return p.Conn.Read(b)
 }
 
-// discardArrived reads and drops the bytes that have arrived, and waits a millisecond for more. left is how many more
-// bytes the client may send. over is true if that allowance is used up or the client has closed the connection.
+// discardArrived reads and drops the bytes that have arrived, and waits a millisecond for more. The argument is how many
+// bytes the client may still send, and the first result is what remains of that allowance. The second result is true if the
+// allowance is used up or the client has closed the connection.
 func (c *Conn) discardArrived(most int) (left int, over bool) {
 	c.tcp.SetReadDeadline(time.Now().Add(time.Millisecond))
 	var buf [2048]byte

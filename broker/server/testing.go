@@ -35,8 +35,8 @@ func (t Testing) Sweep(later time.Duration) {
 	t.s.sweepConnections(t.s.coarseNow.Load() + int64(later/time.Second))
 }
 
-// BeginWriting simulates a moment in which another goroutine is about to write to the connections, after nothing was
-// written to them for the time idle.
+// BeginWriting simulates the moment at which another goroutine is about to write to the connections, after nothing has been
+// written to them for the given duration.
 func (t Testing) BeginWriting(idle time.Duration) {
 	t.s.coarseNow.Add(int64(idle / time.Second))
 	t.s.mu.Lock()
@@ -86,7 +86,8 @@ func (t Testing) HoldMemory() (release func()) {
 // ServeConn serves requests from nc, which need not be a socket, until it ends.
 func (t Testing) ServeConn(nc net.Conn) { newConn(t.s, t.s.listeners[0], nc, 0).serve() }
 
-// ServeFullConn is ServeConn for a connection that has so many unsent answers that it must send some before it goes on.
+// ServeFullConn is like ServeConn, for a connection with so many unsent answers that it must send some before it can start
+// another request.
 func (t Testing) ServeFullConn(nc net.Conn) {
 	c := newConn(t.s, t.s.listeners[0], nc, 0)
 	c.unsent = c.out.add(&Request{Conn: c, Encoded: make([]byte, maxUnsentMemory+1)})

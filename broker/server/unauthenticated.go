@@ -37,14 +37,14 @@ type unauthenticatedClients struct {
 	memory    places.Places[netip.Addr] // bytes of incomplete frames, also by auth.NetworkOf
 }
 
-// unauthenticatedLimits are those of a server; tests change them.
+// unauthenticatedLimits are a server's limits on unauthenticated clients. Only tests change them.
 type unauthenticatedLimits struct {
-	connections      int // of a listener
+	connections      int // per listener
 	connectionsPerIP int
 	bytes            int64
 }
 
-// authTimeout is for the TLS handshake, and again for SASL.
+// authTimeout is how long a client has for the TLS handshake. It gets the same time again for SASL.
 const authTimeout = 10 * time.Second
 
 func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
@@ -97,7 +97,8 @@ func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip neti
 	return false
 }
 
-// stalledLocked returns how long it takes until the connection counts as stalled; 0 or less if it does now.
+// stalledLocked returns the time left until the connection counts as stalled. The result is 0 or less if it is already
+// stalled.
 func (u *unauthenticatedClients) stalledLocked(c *Conn) time.Duration {
 	return stalledAge - u.now().Sub(c.waiting.since)
 }
@@ -157,7 +158,7 @@ func (u *unauthenticatedClients) count() (n int) {
 	return n
 }
 
-// Unauthenticated is what clients that have not authenticated use now, and how many of them were closed.
+// Unauthenticated describes the resources that unauthenticated clients currently use, and counts their closed connections.
 type Unauthenticated struct {
 	Connections int
 	Bytes       int64
@@ -165,14 +166,14 @@ type Unauthenticated struct {
 	Closed      int64 // connections closed to make room, since the start
 }
 
-// Unauthenticated returns what clients that have not authenticated use now, and how many of them were closed.
+// Unauthenticated returns the current statistics about clients that have not authenticated.
 func (s *Server) Unauthenticated() Unauthenticated {
 	u := s.unauthenticated
 	return Unauthenticated{Connections: u.count(), Bytes: u.heldMemory(), Refused: u.refused.Load(), Closed: u.shed.Load()}
 }
 
-// takeMemory reports whether the clients of an address may hold another n bytes, and counts them. One network gets half
-// of the limit at most.
+// takeMemory reserves n more bytes for the unauthenticated clients of an address, and reports whether that was allowed. One
+// network gets at most half of the limit.
 func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
 	ip = auth.NetworkOf(ip)
 	u.mu.Lock()
@@ -210,7 +211,7 @@ type handshakeConn struct {
 	net.Conn
 	conn  *Conn
 	over  bool // the handshake has ended; used by the reading goroutine alone
-	heard bool // the client has sent something; likewise
+	heard bool // the client has sent at least one byte; used by the reading goroutine alone
 }
 
 // Read implements net.Conn.
