@@ -24,7 +24,7 @@ type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
 	// Constant once the broker serves.
-	directed     directedStore // the store, if its controller sends commands; else nil
+	directed     directedStore // the metadata store if its controller sends commands (ZooKeeper); else nil
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
 	groupAPIs    *group.Handlers
@@ -34,7 +34,7 @@ type handlers struct {
 	telemetry    *telemetry.Manager
 	recorder     *recorder.Recorder
 	table        []api
-	apis         *apiIndex // table by key
+	apis         *apiIndex // the rows of the field table, indexed by API key
 
 	apiVersions atomic.Pointer[encodedAPIVersions]
 }
@@ -44,10 +44,10 @@ type handlers struct {
 type api struct {
 	server.API
 
-	// needs lists every right that the handler may check. A check for any other right is denied, so an incomplete list
-	// cannot go unnoticed.
+	// needs lists every right (an ACL operation on a resource type) that the handler may check. A check for any other right
+	// is denied, so an incomplete list cannot go unnoticed.
 	needs []request.Right
-	// handle begins the request and makes sure that it is answered; see server.Request.
+	// handle starts to process the request and must ensure that it is answered, now or later; see server.Request.
 	handle func(*handlers, *server.Request)
 }
 
@@ -57,8 +57,8 @@ func right(op acl.Operation, resource acl.ResourceType) request.Right {
 
 func needs(n ...request.Right) []request.Right { return n }
 
-// apiTable returns the APIs that this broker serves. Each has all versions that Apache 3.9 or 4.4 has, unless its row says
-// otherwise.
+// apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4
+// supports, unless its row says otherwise.
 func apiTable() []api {
 	var (
 		readTopic       = right(acl.Read, acl.TopicResource)
@@ -197,7 +197,7 @@ func (x *apiIndex) lookup(key int16) *api {
 	return x[key]
 }
 
-// interceptAll replaces all handlers of the table by intercept, which gets the original handler.
+// interceptAll replaces every handler in the table with the function intercept, which is passed the original handler.
 func (h *handlers) interceptAll(intercept func(r *server.Request, handle func(*server.Request))) {
 	for i := range h.table {
 		handle := h.table[i].handle

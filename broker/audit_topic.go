@@ -53,8 +53,8 @@ func (b *Broker) ensureAuditTopic(ctx context.Context, name string) error {
 	}
 }
 
-// auditTopic is an audit sink that appends to a topic. It uses a partition that this broker leads, if there is one.
-// Otherwise it sends the lines to the leader of the first partition that has a leader.
+// auditTopic is an audit sink that appends each line of the audit log to a topic. It uses a partition that this broker
+// leads, if there is one. Otherwise it sends the lines to the leader of the first partition that has a leader.
 type auditTopic struct {
 	*request.Context
 	topic   string
@@ -67,7 +67,7 @@ type auditLine struct {
 	value     []byte
 	time      time.Time
 	partition int32
-	isAlone   bool // it gets a request of its own, because several together were too large
+	isAlone   bool // the line is sent in a request of its own, because a batch that contained it was too large
 	done      func(error)
 }
 
@@ -131,7 +131,7 @@ func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
 	return false, nil
 }
 
-// send sends the line to a broker that leads a partition. While there is none it tries again.
+// send delivers the line to the leader of one of the topic's partitions. While no partition has a leader, it retries.
 func (s *auditTopic) send(l auditLine) {
 	if s.Done.Err() != nil {
 		l.done(ErrClosing)
@@ -199,7 +199,8 @@ func (s *auditTopic) answered(lines []auditLine, response kmsg.Response, err err
 	}
 }
 
-// failed sends a line again if that may help.
+// failed schedules a retry of the line if the error is retriable and auditPatience has not run out. Otherwise it reports the
+// error to the line's done function.
 func (s *auditTopic) failed(l auditLine, err error) {
 	if time.Since(l.time) > auditPatience || s.Done.Err() != nil || !request.CodeOf(err).Retriable() {
 		l.done(err)

@@ -41,15 +41,15 @@ type Options struct {
 	NodeID    int32
 	HostName  string         // advertised if a listener has no host name
 	Config    *config.Config // static; the dynamic part comes from the store
-	Logs      *log.Manager   // opened
-	Store     metadata.Store // opened
+	Logs      *log.Manager   // already open
+	Store     metadata.Store // already open
 	Clustered bool           // there may be other brokers
 	// ApacheControllers says that the controllers, and perhaps other brokers, are Apache Kafka's in KRaft mode.
 	ApacheControllers bool
-	Authorizer        acl.Authorizer       // nil: the one that Config names
+	Authorizer        acl.Authorizer       // if nil, the authorizer that Config specifies is used
 	Version           string               // this program's version, for the log and metrics
-	Logger            *slog.Logger         // nil: discards
-	Loggers           *loggers.Registry    // the levels of Logger and its children; nil: a new registry
+	Logger            *slog.Logger         // if nil, log output is discarded
+	Loggers           *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
 	OnConfig          func(*config.Config) // called when dynamic configuration changed; must not block
 	OnServing         func(*Broker)        // called before the first client is let in
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
@@ -68,7 +68,7 @@ type Broker struct {
 
 	// Constant after Start.
 	opts       Options
-	cancel     context.CancelFunc // ends Done
+	cancel     context.CancelFunc // cancels the context Done of the embedded request.Context
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
 	peers      *peers.Peers
@@ -83,7 +83,7 @@ type Broker struct {
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	processor  processorMeter
 
-	live     atomic.Pointer[config.Config] // the static configuration under the dynamic one
+	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // all replicas have been in sync once; see Behind
 	ready    atomic.Bool
 
@@ -217,11 +217,11 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.node.Register(ctx); err != nil {
 		return nil, err
 	}
-	if !opts.Clustered { // otherwise Unfence does it
+	if !opts.Clustered { // in a cluster, Unfence assigns the directories
 		b.node.AssignDirs(ctx)
 	}
-	// Replication and coordinators have separate subscriptions, because a coordinator needs the replicas that replication
-	// has set up before.
+	// Replication and the coordinators subscribe to the metadata separately, and in this order, because a coordinator needs
+	// the replicas that replication has set up for the same change.
 	b.cancelWatch = b.Metadata.Subscribe(b.applyToReplicas)
 	b.cancelWatch2 = b.Metadata.Subscribe(b.applyToCoordinators)
 	b.cancelWatch3 = b.Metadata.Subscribe(b.applyToSecurity)
@@ -232,8 +232,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.Config().CheckProfile(); err != nil {
 		return nil, fmt.Errorf("a setting that is stored in the metadata: %w (it can be deleted from a broker with security.profile=default)", err)
 	}
-	// Do not wait if the controller sends commands. The broker may then already lead partitions that are not fully
-	// replicated, and followers cannot fetch them until this broker accepts connections.
+	// Do not wait for the coordinators if the controller sends commands (ZooKeeper). The broker may then already lead
+	// partitions that are not fully replicated, and followers cannot fetch them until this broker accepts connections.
 	if b.directed == nil {
 		if err := b.waitForCoordinators(ctx); err != nil {
 			return nil, err
@@ -343,7 +343,7 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// noteDeletedTopics updates request.Context.Deleted.
+// noteDeletedTopics updates the set of recently deleted topic names, request.Context.Deleted.
 func (b *Broker) noteDeletedTopics(d *metadata.Delta) {
 	for _, t := range d.TopicsDeleted {
 		b.Deleted.Add(t.Name)
@@ -354,7 +354,7 @@ func (b *Broker) noteDeletedTopics(d *metadata.Delta) {
 }
 
 // topicCoordinator is a coordinator that keeps its state in an internal topic. The leader of a partition of that topic
-// coordinates what the partition holds.
+// coordinates the groups or transactions whose state is stored in the partition.
 type topicCoordinator interface {
 	BecomeLeader(partition, leaderEpoch int32)
 	Resign(partition, leaderEpoch int32)
@@ -395,7 +395,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 		b.shares.TopicsDeleted(ids)
 	}
 	if b.directed != nil {
-		return // followController has done it
+		return // followController has already notified the coordinators
 	}
 	for _, p := range d.Partitions {
 		if c := b.coordinatorOf(p.Topic.Name); c != nil && p.LeaderChanged() {
@@ -519,7 +519,7 @@ func (b *Broker) endpoints() []metadata.Endpoint {
 type Listener struct {
 	config.Listener
 	Address    string // host:port on which it listens
-	Advertised string // host:port that clients get; "" if the listener is not advertised
+	Advertised string // host:port that is advertised to clients; "" if the listener is not advertised
 }
 
 // Listeners returns the open listeners in the order of the configuration.

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/server"
 )
 
-// nodeListener is a PLAINTEXT listener on which the nodes of the cluster connect with TLS and their common secret. Clients
-// connect without TLS, as on every PLAINTEXT listener.
+// nodeListener is a PLAINTEXT listener that also accepts TLS from the other nodes of the cluster, which authenticate with
+// the shared cluster secret. Clients connect without TLS, as on every PLAINTEXT listener.
 type nodeListener struct {
 	*security.Listener
 	secret *interbroker.Secret

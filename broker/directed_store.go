@@ -19,8 +19,8 @@ import (
 // directedStore is a metadata store for a cluster whose controller sends commands to each broker, as in ZooKeeper
 // clusters. With other stores, a broker derives the roles of its replicas from the metadata.
 type directedStore interface {
-	// Direct registers f, which carries out the controller's commands: those now in force and all later ones. f returns an
-	// error for each command, or nil if all succeeded.
+	// Direct registers the function f, which carries out the controller's commands. f is called with the commands that are
+	// currently in force, and then with all later ones. It returns an error for each command, or nil if all succeeded.
 	Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error)
 	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
 	// knowing.
@@ -29,10 +29,10 @@ type directedStore interface {
 	HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 }
 
-// directedTable returns the API table of a broker with a directedStore. It adds the requests that brokers of such a
-// cluster send to each other, and leaves out the newer kinds of groups, as Apache Kafka does. Versions before 3.4.1 cannot
-// load a partition of __consumer_offsets that has records of such groups, and would lose the offsets of all other groups
-// in it.
+// directedTable returns the API table of a broker with a directedStore. It adds the requests that brokers of such a cluster
+// send to each other, and leaves out consumer (KIP-848), share and streams groups, as Apache Kafka does. Kafka versions
+// before 3.4.1 cannot load a partition of __consumer_offsets that contains records of such groups, and would lose the
+// offsets of all other groups in that partition.
 func directedTable() []api {
 	rows := slices.DeleteFunc(apiTable(), func(a api) bool {
 		switch a.Key {
@@ -67,7 +67,7 @@ func (h *handlers) handleBrokerRequest(r *server.Request) {
 	r.Reply(h.directed.HandleRequest(r.Context(), r.Msg))
 }
 
-// setErrorCode sets the error code of a whole response. All requests that are refused as a whole have one.
+// setErrorCode sets the top-level error code of a response. The response must have a field ErrorCode.
 func setErrorCode(resp kmsg.Response, code protocol.ErrorCode) {
 	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(code))
 }
@@ -75,7 +75,7 @@ func setErrorCode(resp kmsg.Response, code protocol.ErrorCode) {
 // followController carries out commands of the controller and returns an error for each, in the same order.
 func (b *Broker) followController(image *metadata.Image, asked []metadata.ReplicaCommand) []error {
 	errs := make([]error, len(asked))
-	before := make([]int32, len(asked)) // leader epochs, -1 where there was no replica
+	before := make([]int32, len(asked)) // for each command, the replica's previous leader epoch, or -1 if there was no replica
 	kept := make([]metadata.ReplicaCommand, 0, len(asked))
 	places := make([]int, 0, len(asked))
 	for i := range asked {

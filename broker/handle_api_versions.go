@@ -11,9 +11,9 @@ import (
 )
 
 // handleAPIVersions, key 18, v0-v5 (KIP-35, KIP-511, KIP-584, KIP-1242): the APIs and versions that this broker serves. An
-// unknown version of ApiVersions gets an answer in the format of v0 with the supported range, so that the client can ask
-// again. If a client names another cluster or node than Metadata does, the answer tells it to bootstrap again, but only
-// after authentication. Needs nothing.
+// unknown version of ApiVersions gets an answer in the format of v0 with the supported range, so that the client can retry.
+// If an authenticated client sends a cluster id or node id that differs from this broker's, the answer tells it to bootstrap
+// again. Needs no ACL.
 func (h *handlers) handleAPIVersions(r *server.Request) {
 	var resp protocol.APIVersionsResponse
 	if !r.API.Serves(r.Version) {
@@ -56,7 +56,8 @@ type encodedAPIVersions struct {
 	bodies []atomic.Pointer[[]byte] // nil until a client asks for that version
 }
 
-// apiVersionsBody returns the encoded answer to a client that may use this broker. It must not be changed.
+// apiVersionsBody returns the encoded body of a successful ApiVersions response. The bytes are cached and shared, so the
+// caller must not modify them.
 func (h *handlers) apiVersionsBody(image *metadata.Image, version int16) []byte {
 	known := h.apiVersions.Load()
 	if known == nil || known.image.Value() != image {

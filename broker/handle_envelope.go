@@ -31,7 +31,8 @@ var envelopeAPI = api{
 // cluster secret the other broker must also be a super user, because it could otherwise gain rights by claiming a client's
 // name.
 //
-// If the connection already represents a client, an envelope with data is a console query (see answerConsole).
+// If the connection already acts on behalf of a client, an Envelope request that carries data is a query from the web
+// console (see answerConsole).
 func (h *handlers) handleEnvelope(r *server.Request) {
 	if question := r.Msg.(*kmsg.EnvelopeRequest).RequestData; len(question) > 0 && r.Session.IsRepresented() {
 		h.answerConsole(r, question)
@@ -56,7 +57,8 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 	r.Reply(resp)
 }
 
-// answerConsole answers a console query with the data from this broker's recorder that the client may see.
+// answerConsole answers a query from the web console. The data comes from this broker's [recorder.Recorder], and is limited
+// to what the client may see.
 func (h *handlers) answerConsole(r *server.Request, question []byte) {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	answer, err := h.recorder.Answer(&request.Caller{Context: h.Context, Principal: r.Session.Principal, Host: r.Session.Host}, question)
@@ -69,8 +71,8 @@ func (h *handlers) isSuper(r *server.Request) bool {
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }
 
-// clientListener returns the name of the listener whose addresses the console shows: the first that is not for brokers
-// alone.
+// clientListener returns the name of the listener whose addresses the console shows: the first advertised listener other
+// than the inter-broker listener, or the inter-broker listener if there is no other.
 func (h *handlers) clientListener() string {
 	name := ""
 	for _, l := range h.Config().Broker().Listeners {
@@ -84,7 +86,8 @@ func (h *handlers) clientListener() string {
 	return name
 }
 
-// represented connects the console to the brokers of the cluster, for the requests of the people who use it.
+// represented opens connections to the brokers of the cluster on behalf of users of the console and the REST API. Requests
+// on these connections are authorized as that user.
 type represented struct {
 	*handlers
 	peers *peers.Peers

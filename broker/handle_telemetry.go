@@ -14,8 +14,8 @@ import (
 // telemetryCodecs are the codecs with which clients may compress their metrics, the best first.
 var telemetryCodecs = []int8{compress.Zstd, compress.LZ4, compress.Gzip, compress.Snappy}
 
-// telemetryClient returns the properties of a client by which subscriptions select clients. Only the connection's reading
-// goroutine calls it.
+// telemetryClient returns the client attributes that telemetry subscriptions are matched against. Only the connection's
+// reading goroutine calls it.
 func telemetryClient(r *server.Request) telemetry.Client {
 	c := request.ClientOf(r)
 	client := telemetry.Client{

@@ -25,11 +25,11 @@ const closeHTTPTimeout = 5 * time.Second
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
 	servers []*httpapi.Server
-	// schemas exists even without a listener, because topics that validate schemas need it. It reads nothing until it is
-	// first used.
+	// schemas is the store of the schema registry. It exists even without an HTTP listener, because topics that validate
+	// schemas need it. It reads nothing until it is first used.
 	schemas *registry.Store
-	records *rest.Handler     // nil without barnabas.http.listeners
-	routes  *registry.Handler // nil until a listener needs it
+	records *rest.Handler     // the REST API for records; nil without barnabas.http.listeners
+	routes  *registry.Handler // the API of the schema registry; nil until a listener needs it
 }
 
 // httpFiles returns how many file descriptors the HTTP listeners need.
@@ -98,7 +98,8 @@ func (b *Broker) hostOf(listener string) string {
 	return ""
 }
 
-// forMonitoring restricts pages to GET and HEAD requests from callers that have Describe on the cluster.
+// forMonitoring wraps a handler so that it serves only GET and HEAD requests, from callers that have Describe on the
+// cluster.
 func forMonitoring(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -156,7 +157,7 @@ func (l *httpListeners) serve() {
 	}
 }
 
-// endSessions logs a user out of the console, because its password has changed or is gone.
+// endSessions logs a user out of the console, because the user's password has been changed or deleted.
 func (l *httpListeners) endSessions(who auth.Principal) {
 	for _, s := range l.servers {
 		s.EndSessions(who)

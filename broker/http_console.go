@@ -54,7 +54,8 @@ func (b *Broker) newRecorder() *recorder.Recorder {
 		Logs: b.logs, Lags: b.lags, Listeners: b.listenerStates})
 }
 
-// lags is [recorder.Options].Lags.
+// lags implements [recorder.Options].Lags. It calls the function each for every committed offset, with the group's lag on
+// that partition, or with -1 if the high watermark is unknown.
 func (b *Broker) lags(each func(group string, partition protocol.TopicPartition, lag int64)) {
 	offsets, ends := b.committedAndEnds()
 	for i := range offsets {

@@ -14,7 +14,7 @@ func (b *Broker) Incidents() *incident.Watch {
 		Certificates: func() (all []incident.Certificate) {
 			for _, l := range b.listeners {
 				for _, e := range l.security.Expiries() {
-					if e.Role != "trusted" { // a trust store often has old authorities that no client uses
+					if e.Role != "trusted" { // skip the trust store: it often contains old CA certificates that no client uses
 						all = append(all, incident.Certificate{Listener: l.name, Subject: e.Subject, NotAfter: e.NotAfter})
 					}
 				}

@@ -34,8 +34,8 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	if c.IsSet("socket.receive.buffer.bytes") {
 		o.ReceiveBufferBytes = c.Broker().Network.SocketReceiveBufferBytes
 	}
-	// The default is the largest backlog that the system allows, so that a burst of connections is not refused. A number
-	// that the operator has set applies as it is.
+	// The default is the largest backlog that the system allows, so that a burst of connections is not refused. A value that
+	// the operator has set is used unchanged.
 	if c.IsSet("socket.listen.backlog.size") {
 		o.Backlog = c.Broker().Network.SocketListenBacklogSize
 	}

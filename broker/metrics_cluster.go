@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// ClusterMetrics are the metrics of the cluster as a whole. Every node has them, including nodes that are only
+// ClusterMetrics are the metrics of the cluster as a whole. Every node exports them, including nodes that are only
 // controllers.
 type ClusterMetrics struct {
 	node  int32

@@ -20,9 +20,9 @@ const (
 	brokerShuttingDown = 7
 )
 
-// WriteMetrics writes the broker's metrics. A metric that Kafka has too gets the name that Prometheus' JMX exporter gives
-// it, and lag metrics get the names of kafka_exporter. The others have names of our own. docs/metrics.md lists them all.
-// partitions adds the metrics of each topic and partition.
+// WriteMetrics writes the broker's metrics. A metric that also exists in Kafka gets the name that Prometheus' JMX exporter
+// gives it, and lag metrics get the names of kafka_exporter. The other metrics have names of our own. docs/metrics.md lists
+// them all. If the argument partitions is true, per-topic and per-partition metrics are included.
 func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 	b.writeTraffic(w, partitions)
 	b.writeRequests(w)
@@ -87,8 +87,8 @@ func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
 	w.Counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "Fetch sessions that gave way to others.", evicted)
 }
 
-// writeRequests writes the metrics of each API that had requests. Like Apache Kafka, it has those of Fetch a second time, as
-// FetchConsumer and FetchFollower.
+// writeRequests writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
+// second time, split into FetchConsumer and FetchFollower.
 func (b *Broker) writeRequests(w *exposition.Writer) {
 	used := func(fn func(name string, a *server.APIMetrics)) {
 		for i := range b.table {
@@ -295,7 +295,7 @@ func (b *Broker) writeGroups(w *exposition.Writer) {
 	w.Counter("barnabas_group_records_skipped_total", "Records of __consumer_offsets that could not be read at a load.", s.RecordsSkipped)
 }
 
-// logMetrics are those that every partition has.
+// logMetrics are the per-partition metrics that every replica reports, whether it is leader or follower.
 var logMetrics = []struct {
 	name, help string
 	value      func(*log.Log) int64

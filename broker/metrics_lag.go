@@ -16,7 +16,8 @@ import (
 // lagPatience is how long a scrape waits for the leaders of partitions. Prometheus gives up after 10 s.
 const lagPatience = 3 * time.Second
 
-// maxLagScrapes bounds the scrapes that wait for the same leader, because it may never answer.
+// maxLagScrapes limits how many scrapes may wait for the same leader at once. Without a limit they would pile up behind a
+// leader that never answers.
 const maxLagScrapes = 4
 
 // leaderEnds finds the high watermarks of partitions, whichever broker leads them. Only the leader knows the high
@@ -52,13 +53,14 @@ func (b *Broker) committedAndEnds() ([]group.CommittedOffset, map[protocol.Topic
 	for i := range offsets {
 		ends[protocol.TopicPartition{Topic: offsets[i].Topic, Partition: offsets[i].Partition}] = -1
 	}
-	// Read the high watermarks after the offsets. If one were older than the last commit, the lag would be too small.
+	// Read the high watermarks after the committed offsets. A high watermark that was read before the last commit would make
+	// the lag appear too small.
 	b.lagEnds.read(b, ends)
 	return offsets, ends
 }
 
-// read fills ends with the high watermarks of its partitions. An entry is left unchanged if its high watermark cannot be
-// determined.
+// read stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if
+// its high watermark cannot be determined.
 func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 	remote := map[int32][]protocol.TopicPartition{}
 	image := b.Image()
@@ -103,7 +105,7 @@ func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 		}
 	}
 	answered := make(chan struct{})
-	go func() { // ends when the requests end, and they have a timeout
+	go func() { // this goroutine cannot leak, because the requests have a timeout
 		all.Wait()
 		close(answered)
 	}()

@@ -17,7 +17,7 @@ import (
 // answer requests, and they use processor time only while there is work.
 type processorMeter struct {
 	mu           sync.Mutex
-	older, newer processorSample // meterWindow or more apart
+	older, newer processorSample // two samples, taken at least meterWindow apart
 }
 
 type processorSample struct {
@@ -25,8 +25,8 @@ type processorSample struct {
 	used time.Duration // processor time of the process, since its start
 }
 
-// meterWindow is the shortest time over which the share is averaged. The longest is twice that if the
-// share is read at least once in each window.
+// meterWindow is the shortest time over which the idle share is averaged. If the share is read at least once per window, it
+// is averaged over at most two windows.
 const meterWindow = time.Minute
 
 // begin starts measuring.
@@ -72,7 +72,8 @@ func processors() float64 {
 	return count
 }
 
-// processorLimit returns the lowest limit of a control group and its parents, but not more than most.
+// processorLimit returns the lowest CPU limit, in processors, of a control group and its parents. The result is capped at
+// the argument most.
 func processorLimit(root, group string, most float64) float64 {
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		if content, err := os.ReadFile(filepath.Join(root, dir, "cpu.max")); err == nil { // "150000 100000", or "max 100000"

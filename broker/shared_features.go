@@ -5,7 +5,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// featureOf lists the requests that create groups of the newer kinds, with the feature that each kind needs.
+// featureOf maps each API that can create a consumer (KIP-848), streams or share group to the feature that this kind of
+// group needs.
 var featureOf = map[int16]string{
 	protocol.KeyConsumerGroupHeartbeat: "group.version", protocol.KeyStreamsGroupHeartbeat: "streams.version",
 	protocol.KeyShareGroupHeartbeat: "share.version", protocol.KeyAlterShareGroupOffsets: "share.version",
