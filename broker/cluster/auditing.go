@@ -143,8 +143,29 @@ const redacted = "[redacted]"
 // only if the key is known not to hold a secret.
 func changesOf(msg kmsg.Request) []audit.Change {
 	var changes []audit.Change
-	add := func(resource, what string) { changes = append(changes, audit.Change{Resource: resource, What: what}) }
+	prefix := ""
+	if onlyValidates(msg) {
+		prefix = "validate only: "
+	}
+	add := func(resource, what string) {
+		changes = append(changes, audit.Change{Resource: resource, What: prefix + what})
+	}
 	switch req := msg.(type) {
+	case *kmsg.AlterReplicaLogDirsRequest:
+		for _, d := range req.Dirs {
+			what := fmt.Sprintf("move to %.200s", d.Dir) // truncated, because each change repeats it
+			for _, t := range d.Topics {
+				for _, p := range t.Partitions {
+					add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), what)
+				}
+			}
+		}
+	case *kmsg.UnregisterBrokerRequest:
+		add(fmt.Sprint("Broker:", req.BrokerID), "unregister")
+	case *kmsg.UnregisterControllerRequest:
+		add(fmt.Sprint("Controller:", req.ControllerID), "unregister")
+	case *kmsg.RemoveRaftVoterRequest:
+		add(fmt.Sprint("Controller:", req.VoterID), "remove from the voters")
 	case *kmsg.CreateTopicsRequest:
 		for _, t := range req.Topics {
 			add("Topic:"+t.Topic, "create, partitions="+strconv.Itoa(int(t.NumPartitions)))
@@ -279,6 +300,15 @@ func changesOf(msg kmsg.Request) []audit.Change {
 		}
 	}
 	return changes
+}
+
+// onlyValidates reports whether the request has the field ValidateOnly, and that is set.
+func onlyValidates(msg kmsg.Request) bool {
+	if msg == nil {
+		return false
+	}
+	field := reflect.ValueOf(msg).Elem().FieldByName("ValidateOnly")
+	return field.IsValid() && field.Bool()
 }
 
 func orAny(s *string) string {

@@ -32,7 +32,7 @@ func (h *Handlers) HandleDescribeACLs(r *server.Request) {
 	}
 	if f.ResourceType == 0 || f.PatternType == 0 || f.Operation == 0 || f.Permission == 0 {
 		// Apache Kafka cannot decode a filter with the value 0 (UNKNOWN), and closes the connection before it authorizes.
-		r.HangUp(errors.New("a filter of ACLs with a number that means unknown"))
+		r.HangUp(errors.New("a filter of ACLs with a field that is UNKNOWN"))
 		return
 	}
 	switch {
@@ -74,7 +74,7 @@ func (h *Handlers) HandleCreateACLs(r *server.Request) {
 	errs := make([]error, len(req.Creations))
 	for i := range req.Creations {
 		if c := &req.Creations[i]; c.ResourceType == 0 || c.ResourcePatternType == 0 && r.Version > 0 || c.Operation == 0 || c.PermissionType == 0 {
-			r.HangUp(errors.New("an ACL with a number that means unknown"))
+			r.HangUp(errors.New("an ACL with a field that is UNKNOWN"))
 			return
 		}
 	}
@@ -150,7 +150,7 @@ func (h *Handlers) HandleDeleteACLs(r *server.Request) {
 	}
 	for i := range req.Filters {
 		if f := &req.Filters[i]; f.ResourceType == 0 || f.ResourcePatternType == 0 && r.Version > 0 || f.Operation == 0 || f.PermissionType == 0 {
-			r.HangUp(errors.New("a filter of ACLs with a number that means unknown"))
+			r.HangUp(errors.New("a filter of ACLs with a field that is UNKNOWN"))
 			return
 		}
 	}

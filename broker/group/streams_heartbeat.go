@@ -121,7 +121,7 @@ func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGr
 	return resp, records, nil
 }
 
-var errTopologyDiffers = protocol.Errorf(protocol.ErrInvalidRequest, "The topology is another than that of the group. It can only change while the group has no other members.")
+var errTopologyDiffers = protocol.Errorf(protocol.ErrInvalidRequest, "The topology differs from that of the group. It can only change while the group has no other members.")
 
 func ownedTasks(req *kmsg.StreamsGroupHeartbeatRequest) streamsTasks {
 	if req.ActiveTasks == nil {

@@ -170,7 +170,7 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 	}
 	for name := range internal {
 		if counts[name] <= 0 {
-			return fail(streamsMissingSource, "Nobody writes to the repartition topic %s.", name)
+			return fail(streamsMissingSource, "No subtopology writes to the repartition topic %s.", name)
 		}
 		p.internals[name] = counts[name]
 	}

@@ -90,7 +90,7 @@ func (m *dirMoves) resume() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
 			tp := future.Partition()
-			m.n.Logger.Warn("cannot go on to move a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir(), "err", err)
+			m.n.Logger.Warn("cannot resume the move of a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir(), "err", err)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 		}
 	}
 	if err != nil && p.h.Done.Err() == nil {
-		p.h.Logger.Error("Cannot write dead letters, the records are given up without", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
+		p.h.Logger.Error("Cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
 			"partition", p.key.Partition, "queue", settings.DeadLetterTopic, "first", dead[0].First, "last", dead[len(dead)-1].Last, "err", err)
 	}
 }
