@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// ACLUser is a Broker that knows which of its ACLs have ever decided a request.
+// ACLUser is a Broker that tracks which ACLs have been used in an authorization decision.
 type ACLUser interface {
 	// UnusedACLs returns the ACLs that have not decided any request since the broker has known them.
 	UnusedACLs() []*acl.Binding

@@ -133,7 +133,7 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// guard checks what applies to every request before it calls next.
+// guard wraps a handler with the checks that apply to every request.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")

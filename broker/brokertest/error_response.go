@@ -90,7 +90,7 @@ func errorsAtBoth(req kmsg.Request) bool {
 	return false
 }
 
-// unknown are the fields of responses that are -1 if there is an error.
+// unknown lists the response fields that are set to -1 if there is an error.
 var unknown = map[string]bool{"BaseOffset": true, "LowWatermark": true, "NumPartitions": true, "ReplicationFactor": true,
 	"NodeID": true, "Port": true, "ProducerID": true, "ProducerEpoch": true, "LeaderEpoch": true, "Offset": true, "Generation": true}
 

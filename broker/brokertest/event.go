@@ -20,24 +20,25 @@ const (
 	NewLeader EventKind = "newLeader"
 	// BrokerDown stops Event.Broker cleanly. In a cluster, more than half of the brokers must keep running.
 	BrokerDown EventKind = "brokerDown"
-	// BrokerUp starts Broker again, with its data and on its ports, and waits until its replicas are in sync.
+	// BrokerUp starts Event.Broker again, with its data and on its ports, and waits until its replicas are in sync.
 	BrokerUp EventKind = "brokerUp"
 	// CoordinatorMoves moves Event.Group or Event.TransactionalID to another coordinator, which is Event.Broker if that is
 	// set.
 	CoordinatorMoves EventKind = "coordinatorMoves"
-	// ReplicasOutOfSync stops the followers on Broker, and takes it out of every ISR that has another member.
+	// ReplicasOutOfSync stops the followers on Event.Broker, and takes that broker out of every ISR that has another member.
 	ReplicasOutOfSync EventKind = "replicasOutOfSync"
-	// ReplicasInSync lets the followers on Broker copy again, and waits until they are in sync.
+	// ReplicasInSync lets the followers on Event.Broker fetch again, and waits until they are in sync.
 	ReplicasInSync EventKind = "replicasInSync"
-	// DiskFull leaves Broker no space for records. Producers get KAFKA_STORAGE_ERROR; reading and commits of offsets go on.
+	// DiskFull makes the disk of Event.Broker appear full. Producers get KAFKA_STORAGE_ERROR; reads and offset commits
+	// still work.
 	DiskFull EventKind = "diskFull"
-	// DiskFreed ends DiskFull on Broker.
+	// DiskFreed ends DiskFull on Event.Broker.
 	DiskFreed EventKind = "diskFreed"
 	// SessionExpires removes the members of Event.Group. If Event.ClientID is set, it removes only the members with that id.
 	SessionExpires EventKind = "sessionExpires"
-	// ProducerFenced gives TransactionalID to a new producer, which aborts an open transaction.
+	// ProducerFenced gives Event.TransactionalID to a new producer, which aborts an open transaction.
 	ProducerFenced EventKind = "producerFenced"
-	// TransactionAborted has the coordinator abort the open transaction of TransactionalID, as after its timeout.
+	// TransactionAborted has the coordinator abort the open transaction of Event.TransactionalID, as if it had timed out.
 	TransactionAborted EventKind = "transactionAborted"
 )
 

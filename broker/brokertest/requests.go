@@ -24,7 +24,7 @@ const (
 	maxElements   = 5       // list elements shown in a described message
 )
 
-// Request is a request that a broker has got while its requests were recorded.
+// Request is a request that a broker received while recording was on.
 type Request struct {
 	Time     time.Time     // when the broker began to handle it
 	Broker   int32         // id of that broker

@@ -20,7 +20,7 @@ func (b *Broker) Reset() {
 	b.fail(b.reset())
 }
 
-// reset can be called again after an error.
+// reset implements Reset. It can be called again after an error.
 func (c *cluster) reset() error {
 	c.changing.Lock()
 	defer c.changing.Unlock()

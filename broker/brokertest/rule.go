@@ -246,7 +246,7 @@ func (c *cluster) peer(clientID string) *Broker {
 	return nil
 }
 
-// brokerOf returns the id of the broker that has got a request.
+// brokerOf returns the id of the broker that received a request.
 func brokerOf(r *server.Request) int32 { return request.ClientOf(r).Context.NodeID }
 
 // intercept sees every request before its handler does, and applies the rules. The parameter kept is nil if requests are not
@@ -389,7 +389,7 @@ func decode(r *server.Request) kmsg.Request {
 	return message
 }
 
-// wholeTopic stands in place of a partition for a topic that a request names.
+// wholeTopic is the partition number that partitionsOf uses to represent a topic as a whole.
 const wholeTopic = -1
 
 // partitionsOf returns the topics and the partitions that a request names.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Topic is a topic with which a test begins.
+// Topic describes a topic for [Broker.CreateTopics] to create, with its initial records.
 type Topic struct {
 	Name       string            `json:"name"`
 	Partitions int32             `json:"partitions,omitempty"` // default: num.partitions

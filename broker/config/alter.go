@@ -80,9 +80,9 @@ func (s *Schema) DefaultValue(t metadata.ResourceType, key string) (string, bool
 	return k.Default, true
 }
 
-// Validate checks all the values that a resource would have. old are the values that it has now. The alteration may be
-// for another broker. Then the static settings of this broker are used in place of that broker's, which are not known
-// here.
+// Validate checks the complete set of values that a resource would have after an alteration. The argument old holds its
+// current values. If the alteration is for another broker, this broker's static settings are used, because those of the
+// other broker are not known here.
 func (s *Schema) Validate(r metadata.ConfigResource, values, old map[string]string) error {
 	c := s.Current()
 	switch r.Type {
@@ -119,7 +119,7 @@ func (s *Schema) Validate(r metadata.ConfigResource, values, old map[string]stri
 	return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown resource type %s", r.Type)
 }
 
-// invalid formats a broken rule as Apache's ConfigException does.
+// invalid formats a validation error as Apache Kafka's ConfigException does.
 func invalid(name, value string, err error) string {
 	var ve *valueError
 	if errors.As(err, &ve) {

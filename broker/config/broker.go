@@ -11,7 +11,7 @@ type Broker struct {
 	Listeners        Listeners
 	HTTPListeners    Listeners // barnabas.http.listeners, with the protocols Plaintext and SSL; read at start
 	Console          *Listener // barnabas.console.listener, with the protocol Plaintext or SSL; nil: off; read at start
-	Metrics          *Listener // barnabas.metrics.listener, likewise
+	Metrics          *Listener // barnabas.metrics.listener; otherwise like Console
 	ConsoleHosts     []string  `key:"barnabas.console.hosts"`
 	SubjectTopics    Subjects  // barnabas.schemas.subject.topics
 	LogDirs          []string  // log.dirs, else log.dir; absolute, never empty
@@ -165,7 +165,7 @@ type Replication struct {
 // ZooKeeper has the settings for metadata in ZooKeeper instead of the embedded store.
 type ZooKeeper struct {
 	Connect           string        `key:"zookeeper.connect"`               // empty: the embedded store is used
-	ConnectionTimeout time.Duration `key:"zookeeper.connection.timeout.ms"` // else the session's
+	ConnectionTimeout time.Duration `key:"zookeeper.connection.timeout.ms"` // defaults to SessionTimeout
 	SessionTimeout    time.Duration `key:"zookeeper.session.timeout.ms"`
 	SetACL            bool          `key:"zookeeper.set.acl"`
 	// ReservedBrokerMaxID is reserved.broker.max.id. Brokers without a configured id get one above it.
@@ -225,9 +225,10 @@ type Group struct {
 	OffsetsRetention              time.Duration `key:"offsets.retention.minutes"`
 	OffsetsRetentionCheckInterval time.Duration `key:"offsets.retention.check.interval.ms"`
 	OffsetsTopicPartitions        int32         `key:"offsets.topic.num.partitions"`
-	OffsetsTopicReplicationFactor int16         `key:"offsets.topic.replication.factor"` // a broker that is alone creates one replica
-	OffsetsTopicSegmentBytes      int32         `key:"offsets.topic.segment.bytes"`
-	OffsetsTopicCompressionCodec  int8          `key:"offsets.topic.compression.codec"` // 0 none to 4 zstd
+	// a single-broker cluster creates one replica
+	OffsetsTopicReplicationFactor int16 `key:"offsets.topic.replication.factor"`
+	OffsetsTopicSegmentBytes      int32 `key:"offsets.topic.segment.bytes"`
+	OffsetsTopicCompressionCodec  int8  `key:"offsets.topic.compression.codec"` // 0 none to 4 zstd
 }
 
 // GroupSettings are the effective settings of one group: its own ones, else those of the broker.
@@ -240,7 +241,7 @@ type GroupSettings struct {
 	ShareDeliveryCountLimit      int16         `key:"share.delivery.count.limit"`
 	SharePartitionMaxRecordLocks int64         `key:"share.partition.max.record.locks"`
 	ShareOffsetReset             string        // share.auto.offset.reset: latest, earliest or by_duration
-	ShareResetAge                time.Duration // of by_duration
+	ShareResetAge                time.Duration // the duration given with by_duration
 	ShareReadCommitted           bool          // share.isolation.level
 	ShareRenew                   bool          `key:"share.renew.acknowledge.enable"`
 	DeadLetterTopic              string        `key:"errors.deadletterqueue.topic.name"` // "": none
@@ -256,8 +257,9 @@ type GroupSettings struct {
 
 // ShareState has the settings of the topic that stores the state of share groups.
 type ShareState struct {
-	Partitions        int32         `key:"share.coordinator.state.topic.num.partitions"`
-	ReplicationFactor int16         `key:"share.coordinator.state.topic.replication.factor"` // a broker that is alone creates one replica
+	Partitions int32 `key:"share.coordinator.state.topic.num.partitions"`
+	// a single-broker cluster creates one replica
+	ReplicationFactor int16         `key:"share.coordinator.state.topic.replication.factor"`
 	MinISR            int32         `key:"share.coordinator.state.topic.min.isr"`
 	SegmentBytes      int32         `key:"share.coordinator.state.topic.segment.bytes"`
 	PruneInterval     time.Duration `key:"share.coordinator.state.topic.prune.interval.ms"`
@@ -273,10 +275,11 @@ type Transaction struct {
 	RemoveExpiredInterval       time.Duration `key:"transaction.remove.expired.transaction.cleanup.interval.ms"`
 	PartitionVerificationEnable bool          `key:"transaction.partition.verification.enable"` // dynamic
 	StateLogPartitions          int32         `key:"transaction.state.log.num.partitions"`
-	StateLogReplicationFactor   int16         `key:"transaction.state.log.replication.factor"` // a broker that is alone creates one replica
-	StateLogMinISR              int32         `key:"transaction.state.log.min.isr"`
-	StateLogSegmentBytes        int32         `key:"transaction.state.log.segment.bytes"`
-	TwoPhaseCommitEnable        bool          `key:"transaction.two.phase.commit.enable"`
+	// a single-broker cluster creates one replica
+	StateLogReplicationFactor int16 `key:"transaction.state.log.replication.factor"`
+	StateLogMinISR            int32 `key:"transaction.state.log.min.isr"`
+	StateLogSegmentBytes      int32 `key:"transaction.state.log.segment.bytes"`
+	TwoPhaseCommitEnable      bool  `key:"transaction.two.phase.commit.enable"`
 }
 
 // Quota has the settings for the windows over which quotas are measured.

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// clientSelectors are the names that match may use (KIP-714).
+// clientSelectors are the selector names allowed in a subscription's "match" setting (KIP-714).
 var clientSelectors = []string{"client_instance_id", "client_id", "client_software_name", "client_software_version",
 	"client_source_address", "client_source_port"}
 

@@ -25,7 +25,7 @@ type Config struct {
 	static         map[string]Setting // what the file, environment and command line set
 	perBroker      map[string]string  // dynamic, for this broker only; all valid
 	clusterDefault map[string]string  // dynamic, for all brokers; all valid
-	unopened       map[string]string  // stored values for this broker of the keys in fixedAtStart, which are not in effect
+	unopened       map[string]string  // stored per-broker values that are ignored because their keys are in fixedAtStart
 	defaultLogDir  string             // the default of log.dir, which depends on the user that runs the process
 	jvm            map[string]string  // the -D properties of KAFKA_OPTS
 	environ        []string           // name=value of the process
@@ -58,7 +58,7 @@ func (c *Config) Value(name string) (value string, ok bool) {
 	return s.Value, ok
 }
 
-// Setting is Value together with the place where the value was set.
+// Setting is like Value, but also returns where the value was set.
 func (c *Config) Setting(name string) (Setting, bool) { return c.lookup(name) }
 
 // IsSet reports whether the key is set explicitly, even if that is to its default value.
@@ -118,7 +118,8 @@ func (c *Config) ListenerValue(listener, mechanism, key string) (value string, o
 	return c.Value(key)
 }
 
-// ListenerSwitch is ListenerValue for a boolean key without mechanisms. Like Kafka it ignores the case of the value.
+// ListenerSwitch is like ListenerValue, for a boolean key that has no per-mechanism form. As in Kafka, the value is
+// case-insensitive.
 func (c *Config) ListenerSwitch(listener, key string) bool {
 	v, _ := c.ListenerValue(listener, "", key)
 	return strings.EqualFold(v, "true")
@@ -191,7 +192,7 @@ func (c *Config) long(name string) int64 { n, _ := c.parsed(name).(int64); retur
 
 func (c *Config) int32(name string) int32 { return int32(c.long(name)) }
 
-// durationOf multiplies. Values above the maximum of a Duration (292 years) become that maximum.
+// durationOf returns n times unit. Values above the maximum of a Duration (292 years) become that maximum.
 func durationOf(n int64, unit time.Duration) time.Duration {
 	const longest = time.Duration(1<<63 - 1)
 	switch {

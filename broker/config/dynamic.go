@@ -50,8 +50,9 @@ func checkDynamic(name, value string, perBroker bool) error {
 var threadKeys = []string{"background.threads", "log.cleaner.threads", "num.io.threads", "num.network.threads",
 	"num.recovery.threads.per.data.dir", "num.replica.fetchers"}
 
-// fixedAtStart are keys that are dynamic on Apache Kafka, but fixed at the start of a broker here. If a stored value
-// differs from the file, which may have changed since, it is ignored.
+// fixedAtStart lists keys that Apache Kafka can change dynamically but Barnabas reads only at startup. A stored dynamic
+// value that differs from the static configuration is ignored. That can happen if the file was edited after the value was
+// stored.
 var fixedAtStart = []string{"listeners", "listener.security.protocol.map"}
 
 // checkThreads checks a change of one thread pool's size.

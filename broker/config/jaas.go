@@ -17,7 +17,7 @@ type JAASEntry struct {
 // JAASOption is one option of a login module. Values may be secrets.
 type JAASOption struct{ Name, Value string }
 
-// Option returns the value of an option; the last of several counts.
+// Option returns the value of an option; if it is repeated, the last one wins.
 func (e JAASEntry) Option(name string) (value string, ok bool) {
 	for i := len(e.Options) - 1; i >= 0; i-- {
 		if e.Options[i].Name == name {

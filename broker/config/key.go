@@ -39,7 +39,7 @@ func (t Tier) String() string { return tierNames[t] }
 
 var tierNames = []string{"honoured", "not yet", "no effect", "refused", "removed"}
 
-// Release says which Kafka knows a key.
+// Release says which Kafka releases have a key.
 type Release int8
 
 // The releases.

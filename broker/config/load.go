@@ -14,9 +14,9 @@ import (
 // Options of Load. Every field may be left out.
 type Options struct {
 	File           string   // path of server.properties; empty: none
-	Overrides      []string // key=value, from --override; the last one wins, and all beat the file
+	Overrides      []string // key=value, from --override; the last one wins, and all override the file
 	Environ        []string // name=value of the process; nil: none
-	MapEnvironment bool     // take keys from KAFKA_* variables too, as container images do; they beat the file
+	MapEnvironment bool     // take keys from KAFKA_* variables too, as container images do; they override the file
 
 	DefaultDataDir string // data directory if no key names one; empty: DefaultDataDir of Environ
 
@@ -85,7 +85,7 @@ func Load(o Options) (*Config, error) {
 	return l.c, nil
 }
 
-// Check is Load, but returns the notes also if there is an error. It is for commands that report everything at once.
+// Check is like Load, but returns the notes even if there is an error. It is for commands that report everything at once.
 func Check(o Options) (*Config, []Note, error) {
 	l, err := load(o)
 	if err != nil {
@@ -226,7 +226,7 @@ func (l *loader) fail(s Setting, allowed, format string, args ...any) {
 		secret: sensitiveName(s.Name)})
 }
 
-// failKey is fail for a rule about effective values. It reports the place where the key was set.
+// failKey reports a problem with the effective value of a key, together with where the key was set.
 func (l *loader) failKey(key, format string, args ...any) {
 	s, _ := l.c.lookup(key)
 	l.fail(s, "", format, args...)

@@ -15,7 +15,7 @@ type Property struct {
 }
 
 // ParseProperties reads the syntax of java.util.Properties from ISO-8859-1 bytes, as Kafka reads server.properties. The
-// entries are in file order, including duplicates, of which the last one counts. The only possible error is a malformed
+// entries are in file order, including duplicates, of which the last one wins. The only possible error is a malformed
 // \u escape.
 func ParseProperties(data []byte) ([]Property, error) {
 	return parseProperties(data, func(b []byte) ([]uint16, int) { return []uint16{uint16(b[0])}, 1 })
@@ -50,7 +50,7 @@ func parseProperties(data []byte, decode func([]byte) ([]uint16, int)) ([]Proper
 type lineReader struct {
 	data []byte
 	pos  int
-	line int // of pos
+	line int // line number at pos
 }
 
 // next returns the next logical line without its leading blanks, and the number of its first line in the file. Escapes

@@ -32,9 +32,9 @@ func (c *Config) namesQuorumOnly() bool {
 		len(c.list("controller.quorum.voters"))+len(c.list("controller.quorum.bootstrap.servers")) > 0
 }
 
-// followsQuorum reports whether this node is a broker without a vote because controller.quorum.voters does not name it, and
-// neither process.roles nor controller.listener.names is set. So all nodes of a cluster can have the same voters in their
-// configurations.
+// followsQuorum reports whether this node is a non-voting broker. That is the case if controller.quorum.voters does not
+// list it, and neither process.roles nor controller.listener.names is set. This rule lets all nodes of a cluster use the
+// same list of voters.
 func (c *Config) followsQuorum() bool {
 	if !c.namesQuorumOnly() || c.text("barnabas.cluster.secret") == "" || c.nodeID() < 0 || len(c.list("controller.quorum.voters")) == 0 {
 		return false

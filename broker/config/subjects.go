@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Subjects maps subjects of the schema registry to the topics whose rights they have. It is immutable.
+// Subjects maps subjects of the schema registry to the topics whose ACLs apply to them. It is immutable.
 type Subjects struct {
 	whole    map[string]string // topics by subject
 	prefixes []subjectPrefix   // the longest first

@@ -39,7 +39,7 @@ func unitOf(name string) time.Duration {
 }
 
 // topicSynonyms returns the broker keys from which a topic key takes its value if the topic does not set it. The first one
-// that is set counts.
+// that is set wins.
 func topicSynonyms(name string) []synonym {
 	if k := Lookup(ScopeTopic, name); k != nil {
 		return k.synonyms

@@ -161,7 +161,7 @@ func (t topicView) millis(name string) time.Duration {
 	return durationOf(t.long(name), time.Millisecond)
 }
 
-// unlimited is millis, but returns -1 for all negative numbers.
+// unlimited is like the method millis, but returns -1 for any negative number.
 func (t topicView) unlimited(name string) time.Duration {
 	if t.long(name) < 0 {
 		return -1

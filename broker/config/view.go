@@ -71,7 +71,7 @@ func fill(into reflect.Value, parsed func(key string) any) {
 func (c *Config) controllers() []Voter {
 	var controllers []Voter
 	for _, entry := range c.list("controller.quorum.voters") {
-		v, _ := parseVoter(entry) // the load has checked it
+		v, _ := parseVoter(entry) // Load has validated it
 		controllers = append(controllers, v)
 	}
 	if len(controllers) > 0 {

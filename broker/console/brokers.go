@@ -33,13 +33,13 @@ type brokersPage struct {
 
 type brokerRow struct {
 	brokerInfo
-	recorder.Load        // of the topics that the person may see
-	Bytes         int64  // of its replicas; -1: not known
+	recorder.Load        // counts only the topics that the user may see
+	Bytes         int64  // total size of the broker's replicas; -1 if unknown
 	Version       string // empty: not known
 	Listeners     []recorder.Listener
 }
 
-// quorum is the nodes that keep the metadata.
+// quorum describes the metadata quorum: its leader and its voters.
 type quorum struct {
 	Leader int32
 	Voters []voter
@@ -47,7 +47,7 @@ type quorum struct {
 
 type voter struct {
 	ID   int32
-	Lag  int64 // records of the metadata log that it lacks
+	Lag  int64 // number of metadata records by which it trails the most advanced voter
 	Lead bool
 }
 

@@ -10,7 +10,7 @@ import (
 // change.
 type change struct {
 	Title, Section string
-	Back, BackText string // the page that it belongs to
+	Back, BackText string // URL and link text of the page that the form belongs to
 	Action         string // the URL of the form itself
 	Text           string // what will happen
 	Fields         []field
@@ -19,7 +19,7 @@ type change struct {
 	Destroys       bool // the change cannot be undone
 	Failure        *failure
 
-	ShowsSettings bool // below the form
+	ShowsSettings bool // show the list of settings below the form
 	Settings      []settingRow
 	All           bool // also show settings that have their default value
 	Hidden        []failure
@@ -55,13 +55,14 @@ func (v *visit) serveChange(c *change) error {
 	return v.show("change", c.Title, c.Section, c)
 }
 
-// commandFor is commandWith for a command with one argument.
+// commandFor returns the command line for a command with one argument; see commandWith.
 func commandFor(command, name string, options ...string) string {
 	return commandWith(command, []string{name}, options...)
 }
 
-// commandWith is commandLine for a command with arguments. Clients choose names, and links fill in forms, so an argument that
-// begins with a hyphen must not become an option.
+// commandWith returns the command line for a command with arguments and options. If an argument begins with a hyphen, the
+// arguments are placed after "--" so that none is read as an option. This matters because arguments are untrusted: clients
+// choose resource names, and a link can fill in a form.
 func commandWith(command string, arguments []string, options ...string) string {
 	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
 		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--"}, arguments)...)

@@ -61,7 +61,7 @@ func (v *visit) deleteACL() error {
 // scramMechanisms are the names of the mechanisms, by their number in requests.
 var scramMechanisms = []string{1: auth.MechanismScramSHA256, 2: auth.MechanismScramSHA512}
 
-// scramIterations is how often a password is hashed, as by barnabas user create.
+// scramIterations is the SCRAM iteration count for new passwords. The command "barnabas user create" uses the same number.
 const scramIterations = 8192
 
 func userChange(title, action string) *change {
@@ -129,7 +129,7 @@ func (v *visit) mechanismsOf(name string) ([]string, error) {
 	return nil, err
 }
 
-// existingUser is mechanismsOf for a user that must have a password.
+// existingUser is like mechanismsOf, but returns an error if the user has no password.
 func (v *visit) existingUser(name string) ([]string, error) {
 	have, err := v.mechanismsOf(name)
 	if err == nil && len(have) == 0 {
@@ -138,7 +138,8 @@ func (v *visit) existingUser(name string) ([]string, error) {
 	return have, err
 }
 
-// setPassword sets the password of the form. A request can change only one mechanism of a user.
+// setPassword stores the password entered in the form for each of the mechanisms. It sends one request per mechanism,
+// because a request may change only one credential of a user.
 func (v *visit) setPassword(name string, mechanisms []string) error {
 	password := v.r.PostFormValue("password")
 	if password == "" {

@@ -102,7 +102,7 @@ func (v *visit) deleteGroup() error {
 		}})
 }
 
-// only returns the error of the one result that a response must have.
+// only checks that a response contains exactly one result, and returns that result's error.
 func only[R any](results []R, errorOf func(R) error) error {
 	if len(results) != 1 {
 		return fmt.Errorf("the broker has answered with %d results for one change", len(results))

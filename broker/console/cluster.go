@@ -20,7 +20,7 @@ import (
 // Conn sends the requests of one person to one broker. After an error it is closed.
 type Conn interface {
 	// Request sends a request and returns the response. If the broker does not serve the request's version, it sends the
-	// highest that the broker does.
+	// highest version that the broker supports.
 	Request(context.Context, kmsg.Request) (kmsg.Response, error)
 	Close() error
 }
@@ -63,7 +63,7 @@ func (c *cluster) lane(broker int32) *lane {
 	return l
 }
 
-// anyBroker stands for the broker that serves the page.
+// anyBroker is the broker id to use when any broker can answer. The request goes to the broker that serves the page.
 const anyBroker = -1
 
 // ask sends a request to a broker and returns its response.
@@ -83,13 +83,13 @@ func ask[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, e
 	}
 	resp, err := l.conn.Request(c.ctx, req)
 	if err != nil {
-		l.conn = nil // the next request gets a new one
+		l.conn = nil // the next request opens a new connection
 		return none, fmt.Errorf("broker %d: %w", broker, err)
 	}
 	return resp.(R), nil
 }
 
-// latest sets the highest version of a request that this package knows.
+// latest sets req to the highest version that package kmsg supports, and returns req.
 func latest[R kmsg.Request](req R) R {
 	req.SetVersion(req.MaxVersion())
 	return req
@@ -223,7 +223,7 @@ const maxPartitionsAsked = 2000
 // many partitions, f is called several times, each time with some of the partitions.
 func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartitionsResponseTopic)) error {
 	if len(names) == 0 {
-		return nil // the request would stand for all topics
+		return nil // a request without names would return all topics
 	}
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = maxPartitionsAsked
@@ -247,7 +247,7 @@ func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartition
 	}
 }
 
-// topicParts are the partitions of a topic, by number.
+// topicParts holds the metadata of a topic. Its partitions are sorted by partition number.
 type topicParts struct {
 	name       string
 	internal   bool

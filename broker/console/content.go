@@ -15,7 +15,7 @@ import (
 type content struct {
 	Null  bool
 	Size  int
-	Cut   bool   // Text has only the beginning
+	Cut   bool   // Text is truncated
 	Form  string // text, JSON, hex, or the kind of its schema
 	Text  string
 	Short string // one line, for a list
@@ -53,7 +53,7 @@ func contentOf(b []byte, most int, pretty bool) content {
 	return c
 }
 
-// wholeCharacters removes the last character of a text if its end is missing.
+// wholeCharacters removes an incomplete UTF-8 sequence from the end of b.
 func wholeCharacters(b []byte) []byte {
 	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
 		if utf8.RuneStart(b[i]) {

@@ -40,14 +40,14 @@ var functions = template.FuncMap{
 	},
 	"list": func(words ...string) []string { return words },
 	"date": func(t time.Time) string {
-		if t.UnixMilli() < 0 { // the record has none
+		if t.UnixMilli() < 0 { // the record has no timestamp
 			return "–"
 		}
 		return t.UTC().Format("2006-01-02 15:04:05.000")
 	},
 }
 
-// sizeText writes a number of bytes for people. -1 is unknown.
+// sizeText formats a number of bytes in human-readable units. A negative number means unknown.
 func sizeText(n int64) string {
 	if n < 0 {
 		return "–"

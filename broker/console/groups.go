@@ -86,15 +86,15 @@ func (v *visit) groups() error {
 	return v.show("groups", "Groups", "groups", p)
 }
 
-// position is where a group is in a partition.
+// position is a group's committed offset and lag in one partition.
 type position struct {
 	Topic      string
 	Partition  int32
-	Committed  int64 // -1: nothing
+	Committed  int64 // -1 if no offset is committed
 	Start, End int64 // of the partition; -1: not known
 	Lag        int64 // -1: not known
 	Member     string
-	Chart      *chart // of its lag; nil if the history has none
+	Chart      *chart // chart of the lag over time; nil if none has been recorded
 }
 
 type groupPositions struct {
@@ -110,7 +110,7 @@ func (g *groupPositions) lag() (sum int64) {
 	return sum
 }
 
-// positions returns the committed offsets of groups, and how far they are behind.
+// positions returns the committed offsets and the lag of each of the groups.
 func (c *cluster) positions(groups []string) (map[string]*groupPositions, error) {
 	found := map[string]*groupPositions{}
 	if len(groups) == 0 {
@@ -161,7 +161,7 @@ func (c *cluster) positions(groups []string) (map[string]*groupPositions, error)
 	return found, c.addEnds(found)
 }
 
-// addEnds adds where the partitions begin and end.
+// addEnds fills in the start offset, end offset and lag of every position of the groups.
 func (c *cluster) addEnds(groups map[string]*groupPositions) error {
 	wanted := map[protocol.TopicPartition]bool{}
 	names := map[string]bool{}
@@ -177,7 +177,7 @@ func (c *cluster) addEnds(groups map[string]*groupPositions) error {
 	filter := func(topic string, partition int32) bool {
 		return wanted[protocol.TopicPartition{Topic: topic, Partition: partition}]
 	}
-	starts, _ := c.offsets(topics, filter, atStart) // what is not known is left out
+	starts, _ := c.offsets(topics, filter, atStart) // errors are ignored: the affected offsets stay unknown
 	ends, _ := c.offsets(topics, filter, atEnd)
 	for _, g := range groups {
 		slices.SortFunc(g.all, func(a, b position) int {
@@ -202,7 +202,7 @@ func (c *cluster) addEnds(groups map[string]*groupPositions) error {
 
 const (
 	positionsShown = 1000 // rows of a page about one group
-	maxMoves       = 5000 // offsets that a form can change
+	maxMoves       = 5000 // maximum number of offsets that one reset form can change
 )
 
 // groupPage is one group.

@@ -42,7 +42,7 @@ type Options struct {
 type Handler struct {
 	options  Options
 	pages    map[string]*template.Template
-	version  string // of the assets, so that browsers do not keep old ones
+	version  string // digest of the assets; part of their URLs, so that browsers do not use stale copies
 	routes   *http.ServeMux
 	reads    reads
 	provider bool // users can log in through an identity provider
@@ -152,7 +152,7 @@ func (h *Handler) asset(w http.ResponseWriter, r *http.Request, name string) {
 	http.ServeFileFS(w, r, files, "assets/"+name)
 }
 
-// page is what the layout shows around a page.
+// page is the data for the layout template, which surrounds the body of every page.
 type page struct {
 	Title    string
 	Section  string // of the navigation
@@ -183,7 +183,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 	w.Write(b.Bytes())
 }
 
-// visit is the request of a person that has logged in.
+// visit holds the state of one HTTP request from an authenticated user.
 type visit struct {
 	*cluster
 	h *Handler
@@ -244,8 +244,8 @@ func queryOf(pairs ...string) string {
 // failure is an error as a person sees it.
 type failure struct {
 	Text    string
-	Command string // that an administrator can run to help
-	Link    string // to a form that does the same
+	Command string // a command with which an administrator can fix the problem
+	Link    string // URL of a form that does the same as Command
 }
 
 // inputError is a mistake by the user in a form or a URL.
@@ -285,7 +285,8 @@ func (v *visit) grant(e *deniedError) failure {
 	return failure{Text: sentence(e.Error()), Command: r.Command, Link: r.Link}
 }
 
-// problemOf explains an error for a part of a page, when the rest of it can be shown; nil if there is none.
+// problemOf converts an error that affects only a part of a page into a failure to show there. It returns nil if err is
+// nil.
 func (v *visit) problemOf(err error) *failure {
 	if err == nil {
 		return nil
@@ -308,7 +309,7 @@ func (v *visit) asksForCommand(command string) bool {
 	return true
 }
 
-// commandLine quotes the words of a command of this program.
+// commandLine returns a barnabas command line made of the given words, each quoted for the shell.
 func commandLine(words ...string) string {
 	words = slices.Clone(words)
 	for i := range words {

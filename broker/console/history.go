@@ -15,7 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// answers is what the recorders of the brokers have answered, by broker.
+// answers maps a broker id to the answer of that broker's [recorder.Recorder]. An answer can contain curves: lists of
+// samples of one metric, newest first.
 type answers map[int32]*recorder.Answer
 
 // recorded queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
@@ -58,7 +59,7 @@ func (all answers) incomplete() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *recorder.Answer) bool { return a.Incomplete })
 }
 
-// interval returns the longest time between two samples of a broker.
+// interval returns the longest sampling interval among the brokers that answered.
 func (all answers) interval() (longest time.Duration) {
 	for _, a := range all {
 		longest = max(longest, a.Interval)
@@ -66,8 +67,9 @@ func (all answers) interval() (longest time.Duration) {
 	return longest
 }
 
-// merge adds the curve of one broker to the curve of the cluster, combining the values of the same age. step is the sample
-// interval of the result, and own is that of the broker's curve.
+// merge adds one broker's curve c to the cluster-wide curve (the argument into) and returns the result. Both list their
+// samples newest first, so samples are matched by how long ago they were taken. The argument step is the sampling interval
+// of the result, and the argument own is that of c.
 func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) recorder.Curve {
 	for age := 0; age < recorder.Samples; age++ {
 		at := int(time.Duration(age) * step / own)
@@ -77,7 +79,8 @@ func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) r
 		if age == len(into) {
 			into = append(into, 0)
 		}
-		if f == recorder.UnderReplicated || f == recorder.DiskUsed { // under-replicated partitions are counted by every broker; disk use is a maximum
+		// use the maximum: every broker counts the same partitions, and the chart shows the fullest disk
+		if f == recorder.UnderReplicated || f == recorder.DiskUsed {
 			into[age] = max(into[age], c[at])
 		} else {
 			into[age] += c[at]
@@ -86,7 +89,7 @@ func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) r
 	return into
 }
 
-// figures are the titles and units of charts, in their order on a page.
+// figures lists the metrics that have charts, with their titles and value formatters, in the order shown on a page.
 var figures = []struct {
 	figure recorder.Figure
 	title  string
@@ -102,7 +105,7 @@ var figures = []struct {
 
 func countText(n int64) string { return numberText(n) }
 
-// rateText writes a number per minute as one per second. A negative number is unknown.
+// rateText formats a per-minute rate as a per-second rate. A negative number means unknown.
 func rateText(perMinute int64) string {
 	switch {
 	case perMinute < 0:
@@ -113,7 +116,7 @@ func rateText(perMinute int64) string {
 	return numberText((perMinute+30)/60) + "/s"
 }
 
-// charts returns the charts of the figures that the answers have. There are none before the first sample.
+// charts returns one cluster-wide chart for each metric for which at least one broker returned samples.
 func (all answers) charts() (charts []chart) {
 	step := all.interval()
 	for _, f := range figures {
@@ -148,12 +151,12 @@ func (all answers) lags() map[protocol.TopicPartition]recorder.Curve {
 type chart struct {
 	Title, Now, Peak, Span string
 	Width, Height          int
-	Line, Area             string // paths
+	Line, Area             string // SVG path data
 }
 
 const chartHeight = 100
 
-// chartOf draws a curve that is not empty. The upper edge stands for its peak, or for top if that is more.
+// chartOf draws a non-empty curve. The upper edge of the chart is the larger of the curve's maximum and the argument top.
 func chartOf(title string, c recorder.Curve, top int64, step time.Duration, text func(int64) string) chart {
 	peak := slices.Max(c)
 	out := chart{Title: title, Now: text(c[0]), Peak: text(peak), Span: spanText(time.Duration(len(c)) * step), Width: max(1, len(c)-1), Height: chartHeight}

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// diskNearlyFull is the part of a disk in use, in percent, from which the overview warns.
+// diskNearlyFull is the disk usage, in percent, at which the overview starts to warn.
 const diskNearlyFull = 85
 
 // trouble is a current problem of the cluster, with advice on how to fix it.
@@ -22,8 +22,8 @@ type trouble struct {
 	Severe  bool   // clients are refused or records are at risk
 	Text    string // what is wrong, a sentence
 	Help    string // what to do, a sentence
-	Command string // that shows more, or helps
-	Link    string // to the page that shows it
+	Command string // a command that shows details or fixes the problem
+	Link    string // URL of the page that shows the problem
 }
 
 // overviewPage is the state of the cluster, as far as the person may know it.
@@ -36,7 +36,7 @@ type overviewPage struct {
 	Groups     int // -1: not known
 	Disks      []disk
 	Charts     []chart   // none before the first sample
-	Incomplete bool      // the charts lack the series that the history had no room for
+	Incomplete bool      // some data is missing from the charts because a broker's metric history was full
 	Hidden     []failure // what the person may not see
 }
 
@@ -105,7 +105,8 @@ func tallyText(t recorder.Tally, what string) string {
 	return fmt.Sprintf("%s partitions, %s-%d among them, %s.", numberText(t.Count), t.First.Topic, t.First.Partition, what)
 }
 
-// findPartitionTroubles looks at all partitions that the person may see.
+// findPartitionTroubles counts the topics and partitions that the user may see, and adds warnings about leaderless and
+// under-replicated partitions to o.
 func (v *visit) findPartitionTroubles(o *overviewPage) error {
 	a, err := v.askOwn(recorder.Question{Census: true})
 	if err != nil {

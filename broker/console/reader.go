@@ -28,7 +28,7 @@ type reader struct {
 	rows   []recordRow // in no order
 	found  int         // number of records stored in rows, including overwritten ones
 	seen   int64
-	next   int64 // the offset after the last record that was looked at
+	next   int64 // the offset after the last record examined
 	buffer protocol.RecordsBuffer
 }
 
@@ -166,7 +166,7 @@ func (r *reader) matches(record *protocol.Record) bool {
 	return false
 }
 
-// headersShown is how many headers of a record a page has.
+// headersShown is the maximum number of headers that a page shows for one record.
 const headersShown = 100
 
 // rowOf returns a record in the form for a list, without its headers.

@@ -22,22 +22,22 @@ const (
 	// MaxResponseBytes bounds what is read of one response. A larger batch of records is not shown.
 	MaxResponseBytes = 8 << 20
 
-	fetchBytes        = 1 << 20   // asked of one partition at a time
+	fetchBytes        = 1 << 20   // maximum size of one fetch from a partition
 	pageBytes         = 64 << 20  // read budget of one page; counts both fetched batches and their records
-	decompressedBytes = 32 << 20  // of the records of one batch
-	headerBytes       = 256 << 10 // of all headers of a record, if they are to be shown and searched
+	decompressedBytes = 32 << 20  // limit on the decompressed records of one batch
+	headerBytes       = 256 << 10 // a record's headers are shown and searched only up to this total size
 
 	defaultRecords = 50
 	maxRecords     = 500
-	partitionsRead = 64 // for a page about all partitions
+	partitionsRead = 64 // maximum number of partitions read for one page
 
 	searchedAtFirst = 2000 // records searched in the first round, before going further back
 	maxFurther      = 4    // maximum number of extra rounds that go further back
 
-	shownInList  = 512       // bytes of a key or a value
-	shownOfKey   = 32 << 10  // on the page of the record
-	shownOfValue = 256 << 10 // likewise
-	shownOfEach  = 1 << 10   // of the name and the value of a header
+	shownInList  = 512       // bytes of a key or a value shown in the record list
+	shownOfKey   = 32 << 10  // bytes of the key shown on a record's detail page
+	shownOfValue = 256 << 10 // bytes of the value shown on a record's detail page
+	shownOfEach  = 1 << 10   // bytes shown of each header name and header value
 )
 
 // readersOf limits the record pages that one user can load concurrently; the constant readers is the limit for all users
@@ -47,7 +47,7 @@ const (
 	readers   = 6
 )
 
-// reads counts the pages with records that are under way.
+// reads counts the record pages that are being loaded, in total and per user.
 type reads struct {
 	mu  sync.Mutex
 	all int
@@ -110,7 +110,7 @@ type recordsPage struct {
 	Key        string // empty: any
 	KeyIn      int32  // the partition that Kafka's clients choose for Key
 	Live       bool   // the browser keeps reloading the newest records
-	Ends       string // digest of the offsets at which the partitions end
+	Ends       string // digest of the partitions' start and end offsets, to detect changes
 	Limit      int
 	Rows       []recordRow
 	Searched   int64
@@ -150,7 +150,7 @@ func (v *visit) records() error {
 		return err
 	}
 	if p.Ends = endsOf(parts); p.Live && v.value("shown") == p.Ends && len(p.Notes) == 0 {
-		v.w.WriteHeader(http.StatusNoContent) // the browser has the newest records, so none is read
+		v.w.WriteHeader(http.StatusNoContent) // the browser already shows the newest records, so skip the read
 		return nil
 	}
 	if err := v.readPage(p, parts); err != nil {
@@ -205,7 +205,7 @@ func (p *recordsPage) command() string {
 	return commandFor("consume", p.Topic, words...)
 }
 
-// slices returns where to begin to read in each partition.
+// slices returns the offset range to read in each of the partitions that the page covers.
 func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 	t, err := v.cluster.topic(p.Topic)
 	if err != nil {
@@ -313,8 +313,9 @@ func timeArgument(s string) string {
 	return s
 }
 
-// readPage fills a page. For the newest records it begins a little before the end of each partition, and goes further
-// back while it has found too few: there may be gaps between offsets, and a search leaves records out.
+// readPage reads the records for a page. To show the newest records, it starts a little before the end of each partition
+// and moves further back until it has found enough. One step may not be enough, because offsets can have gaps and a search
+// skips records that do not match.
 func (v *visit) readPage(p *recordsPage, all []slice) error {
 	backward := p.From == "newest" || p.From == "before"
 	order := func(a, b recordRow) int {
@@ -363,7 +364,7 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 			p.Searched += read.seen
 			rows = append(rows, read.rows...)
 			if backward {
-				s.last = from // the next round goes on from there
+				s.last = from // the next round reads the range that ends here
 			}
 			slices.SortFunc(rows, order)
 			rows = rows[:min(len(rows), p.Limit)]
@@ -393,7 +394,7 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	return nil
 }
 
-// neighbours sets where the pages before and after this one begin, for a page about one partition.
+// neighbours sets the offsets for the links to older and newer records, on a page that shows a single partition.
 func (p *recordsPage) neighbours(s *slice, backward bool) {
 	low, high := s.first, s.first
 	if backward {

@@ -19,7 +19,7 @@ type refusalsPage struct {
 	Find   string
 	Rows   []refusalRow // the newest first
 	Total  int          // number of refusals that match Find
-	Silent []int32      // brokers whose refusals are not known
+	Silent []int32      // brokers that did not answer
 }
 
 type refusalRow struct {
@@ -96,7 +96,7 @@ type explainPage struct {
 	Principal, Operation, Type, Name, Host string
 	Operations, Types                      []string
 
-	Verdict string // empty: nothing has been asked
+	Verdict string // empty until the form has been submitted
 	Allowed bool
 	ACLs    []consideredRow // the ACLs that cover the resource
 	More    int             // number of further ACLs that are not shown
@@ -122,7 +122,7 @@ func (v *visit) explainRight() error {
 	return v.show("explain", "Why is it refused?", "security", p)
 }
 
-// action returns the question of the form.
+// action parses the form's fields into the action to be authorized.
 func (p *explainPage) action() (a acl.Action, err error) {
 	kind, name, _ := strings.Cut(p.Principal, ":")
 	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation), Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}

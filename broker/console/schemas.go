@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	decodeTimeout = 5 * time.Second // per page, counted from the first record that has a schema id
+	decodeTimeout = 5 * time.Second // time limit per page, counted from the first record that has a schema id
 	// maxSchemas limits how many schemas one page requests. Arbitrary binary data can look like a schema id, and each record
 	// like a different one.
 	maxSchemas    = 50
-	decodedInList = 64 << 10 // bytes of JSON of a key or a value that is listed or searched
+	decodedInList = 64 << 10 // maximum size of the JSON of a key or value that is listed or searched
 )
 
 var schemaNames = map[sr.SchemaType]string{sr.TypeAvro: "Avro", sr.TypeProtobuf: "Protobuf", sr.TypeJSON: "JSON Schema"}
@@ -23,7 +23,7 @@ var schemaNames = map[sr.SchemaType]string{sr.TypeAvro: "Avro", sr.TypeProtobuf:
 // decoder turns the keys and values of one page into JSON, with the schemas that the person may read.
 type decoder struct {
 	visit   *visit
-	schemas *serde.Schemas // made for the first data that names a schema
+	schemas *serde.Schemas // created on first use, when some data contains a schema id
 	until   time.Time
 	asked   map[int]bool
 	spent   bool // some data was left as it is because of decodeTimeout or maxSchemas
@@ -54,8 +54,8 @@ func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error
 	return d.schemas.Decode(ctx, data, maxBytes)
 }
 
-// content is contentOf for data that may have a schema. If the schema cannot be read or the data does not match it, content
-// shows the raw bytes.
+// content is like contentOf, but for data that may have a schema. If the schema cannot be read or the data does not match
+// it, content shows the raw bytes.
 func (d *decoder) content(data []byte, most int, pretty bool) content {
 	text, codec, err := d.decode(data, max(most, decodedInList))
 	if err == nil {
@@ -70,7 +70,7 @@ func (d *decoder) content(data []byte, most int, pretty bool) content {
 	return c
 }
 
-// either reports whether data or its JSON passes a test.
+// either reports whether the function test accepts the raw data or its decoded JSON form.
 func (d *decoder) either(data []byte, test func([]byte) bool) bool {
 	if test(data) {
 		return true

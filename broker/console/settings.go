@@ -39,7 +39,8 @@ var sources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDefaultConfig:              "default",
 }
 
-// settings returns the settings that are not the default, or all. The resource's own come first.
+// settings returns the settings of a resource. Those with default values are included only if all is true. Settings made on
+// the resource itself come first.
 func (v *visit) settings(of configured, all bool) (rows []settingRow, err error) {
 	req := latest(kmsg.NewPtrDescribeConfigsRequest())
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of.kind, ResourceName: of.name}}

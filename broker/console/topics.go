@@ -29,7 +29,7 @@ type topicRow struct {
 	Behind     int // partitions with replicas that are not in sync
 	Bytes      int64
 	Rate       int64   // records written per minute; -1: not known
-	held       []int32 // partitions on this page, for their sizes
+	held       []int32 // the topic's partition numbers, used to request their sizes
 }
 
 // topicsPage is a part of the list of topics.
@@ -84,7 +84,7 @@ func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
 	}
 }
 
-// rates adds how many records were written to the topics in the last sample of the history.
+// rates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
 func (v *visit) rates(info *clusterInfo, rows []topicRow) {
 	var q recorder.Question
 	for i := range rows {
@@ -103,7 +103,7 @@ func (v *visit) rates(info *clusterInfo, rows []topicRow) {
 	}
 }
 
-// sizes adds the bytes of all replicas of the topics.
+// sizes sets each row's Bytes to the total size of all replicas of the topic.
 func (v *visit) sizes(info *clusterInfo, rows []topicRow) error {
 	if len(rows) == 0 {
 		return nil

@@ -18,13 +18,13 @@ import (
 type writePage struct {
 	Topic      string
 	Partitions int
-	Partition  string // empty: by the key, or any
+	Partition  string // if empty, chosen by the key's hash, or at random if there is no key
 	Key        string
 	Value      string
 	Headers    string // name=value, one a line
 	Delete     bool   // no value: the record deletes its key in a compacted topic
 	Command    string
-	Written    string // where the last record is
+	Written    string // partition and offset of the record just written
 	WrittenAt  string
 	Failure    *failure
 }

@@ -7,28 +7,30 @@ import (
 )
 
 const (
-	// A network may have guessBurst wrong logins for one user at once, and another one every guessInterval. For all users
-	// together it may have networkFactor times as many.
+	// A client network may fail guessBurst logins for one user in a burst, and then one more every guessInterval. The limit
+	// for all users together is networkFactor times as high.
 	guessBurst    = 10
 	guessInterval = 10 * time.Second
 	networkFactor = 10
 	maxGuesses    = 10_000
 )
 
-// guess is whose logins are counted together: those of a network for one user, or for all users if user is empty.
+// guess is the key under which failed logins are counted: a client network and a user. An empty user means all users.
 type guess struct {
 	network netip.Addr
 	user    string
 }
 
-// guesses limits how fast passwords can be tried. Each wrong login moves the time until which its key is in debt; a key
-// that is too far in debt is refused without a look at the password. The zero value is ready.
+// guesses limits how fast passwords can be tried. Each failed login adds a fixed amount of time to its key's debt, and the
+// debt shrinks as time passes. While the debt is too high, logins are refused without checking the password. The zero value
+// is ready to use.
 type guesses struct {
 	mu    sync.Mutex
 	until map[guess]time.Time
 }
 
-// begin counts a login that may turn out wrong. It returns how long the client has to wait if it must not be tried now.
+// begin counts a login attempt as failed in advance; see succeeded. If the client is over its limit, begin counts nothing
+// and returns how long the client must wait.
 func (g *guesses) begin(network netip.Addr, user string, now time.Time) (wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -38,9 +40,10 @@ func (g *guesses) begin(network netip.Addr, user string, now time.Time) (wait ti
 	return wait
 }
 
-// beginOnce is begin for programs, which send the same credentials on many connections and after each refusal. The same
-// credentials count once in a guessInterval, so that neither a burst of logins nor one program with an old password locks
-// the user out. If the login is right, the caller calls succeeded. credentials differs from every user.
+// beginOnce is like begin, but for programs, which send the same credentials on many connections and again after each
+// refusal. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
+// with an old password locks the user out. If the login succeeds, the caller must call the returned function. The argument
+// credentials must not equal any user name, because both are used as keys in the same map.
 func (g *guesses) beginOnce(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,7 +74,7 @@ func (g *guesses) count(network netip.Addr, user string, now time.Time) {
 	g.add(guess{network: network}, guessInterval/networkFactor, now)
 }
 
-// succeeded takes back what begin has counted.
+// succeeded undoes the count made by begin, for a login that did not fail.
 func (g *guesses) succeeded(network netip.Addr, user string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -92,7 +95,7 @@ func (g *guesses) add(key guess, d time.Duration, now time.Time) {
 	g.until[key] = now.Add(d)
 }
 
-// prune makes room: it removes the keys without a debt, and if all have one, those with the least.
+// prune shrinks the map to 90% of maxGuesses. It removes keys without debt first, then those with the smallest debt.
 func (g *guesses) prune(now time.Time) {
 	for least := time.Duration(0); len(g.until) > maxGuesses*9/10; least = 2*least + guessInterval/networkFactor {
 		for key, until := range g.until {

@@ -10,11 +10,13 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// handshakes limits how many processors compute TLS handshakes. A client can make the broker compute a signature at no
-// cost of its own, so handshakes get a quarter of the processors, and addresses take turns.
+// handshakes limits the CPU time spent on TLS handshakes. A client can make the broker compute a signature at no cost to
+// itself, so handshakes may use only a quarter of the processors. A handshake needs a slot (a "turn") to compute, and
+// client addresses get slots in rotation.
 type handshakes struct {
-	config  *tls.Config
-	current func(*tls.ClientHelloInfo) (*tls.Config, error) // of the listener's settings, which change while it is open; nil if they do not
+	config *tls.Config
+	// current returns the listener's TLS settings, which can change while it is open. It is nil if they are fixed.
+	current func(*tls.ClientHelloInfo) (*tls.Config, error)
 	turns   *auth.Turns
 	name    string // of the listener
 }
@@ -59,7 +61,7 @@ func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	config.NextProtos, config.GetConfigForClient = h.config.NextProtos, nil
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {
-		// In TLS 1.3 what is left to do costs little. Earlier versions have yet to compute the key exchange.
+		// In TLS 1.3 the rest of the handshake is cheap. Earlier versions still have to compute the key exchange.
 		if state.Version >= tls.VersionTLS13 {
 			c.finish()
 		} else {
@@ -75,15 +77,17 @@ func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return config, nil
 }
 
-// handshakeConn is the socket under a TLS connection. While the handshake computes, it has a turn. It gives the turn back
-// while it waits for bytes.
+// handshakeConn is the socket under a TLS connection. It holds a slot in turns while the handshake computes, and releases
+// the slot while it waits for bytes from the client.
 type handshakeConn struct {
 	net.Conn
-	turns    *auth.Turns
-	from     auth.Origin
-	computes bool        // used by the goroutine of the handshake, and then by that of the reader
-	lastStep bool        // the next write ends the handshake; like computes
-	hasTurn  atomic.Bool // any goroutine may close the connection
+	turns *auth.Turns
+	from  auth.Origin
+	// computes is true during the costly part of the handshake. The goroutine that runs the handshake uses it first, and
+	// the goroutine that reads the connection afterwards.
+	computes bool
+	lastStep bool        // the next write ends the handshake; used by the same goroutines as computes
+	hasTurn  atomic.Bool // atomic, because any goroutine may close the connection
 }
 
 func (c *handshakeConn) take() {
@@ -97,7 +101,7 @@ func (c *handshakeConn) give() {
 	}
 }
 
-// finish ends the part of the handshake that needs turns.
+// finish ends the costly part of the handshake and releases the slot.
 func (c *handshakeConn) finish() {
 	c.computes, c.lastStep = false, false
 	c.give()

@@ -24,7 +24,7 @@ const loginLifetime = 5 * time.Minute
 
 // login is the last login of a connection.
 type login struct {
-	credentials [sha256.Size]byte // digest of the header that proved it
+	credentials [sha256.Size]byte // digest of the Authorization header of that login
 	principal   auth.Principal
 	until       time.Time
 	known       bool // a login by certificate, or the lack of a login, has been recorded for this connection
@@ -41,7 +41,7 @@ func (s *Server) digest(header string) (d [sha256.Size]byte) {
 type refusal struct {
 	status  int
 	message string
-	retry   bool // the same may succeed later
+	retry   bool // the same request may succeed later
 }
 
 func (f *refusal) write(w http.ResponseWriter) {
@@ -84,7 +84,7 @@ func (s *Server) withoutPassword(r *http.Request, c *connection) (who auth.Princ
 	if !s.opts.Anonymous {
 		return who, false, nil
 	}
-	if !s.isAddressed(r) && (s.opts.Site == nil || r.TLS == nil) { // with TLS a browser has checked the name
+	if !s.isAddressed(r) && (s.opts.Site == nil || r.TLS == nil) { // with TLS, the browser has already verified the host name
 		return who, false, errOtherHost
 	}
 	who, _ = s.opts.Security.AnonymousPrincipal(c.address)
@@ -103,7 +103,7 @@ func (s *Server) challenge(w http.ResponseWriter, message string) {
 	Refuse(w, http.StatusUnauthorized, message)
 }
 
-// credentials says what clients can log in with.
+// credentials describes the accepted ways to log in, for error messages.
 func (s *Server) credentials() string {
 	const password, token = "the name and password of a user", "a bearer token"
 	switch {
@@ -128,7 +128,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	var failure *refusal
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
-		name := s.digest("user " + user) // a name can be empty, or as long as a header
+		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
 		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
 		if wait > 0 {
 			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
@@ -178,7 +178,7 @@ func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, 
 		s.failedSlowly(r, c, mechanism, err)
 		return auth.Principal{}, &refusal{http.StatusUnauthorized, "the name or the password is wrong", false}
 	}
-	c.login.known = false // this login has an event of its own
+	c.login.known = false // make record write a new audit event for this login
 	return who.Principal, s.record(c, mechanism, who.Principal)
 }
 
@@ -189,11 +189,12 @@ func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token str
 		s.failedSlowly(r, c, mechanism, err)
 		return nil, &refusal{http.StatusUnauthorized, "the token is not valid", false}
 	}
-	c.login.known = false // this login has an event of its own
+	c.login.known = false // make record write a new audit event for this login
 	return who, s.record(c, mechanism, who.Principal)
 }
 
-// failedSlowly records a failed login and waits, as for other clients: guessing takes time.
+// failedSlowly records a failed login and then delays the response, as the broker does for Kafka clients, to slow down
+// password guessing.
 func (s *Server) failedSlowly(r *http.Request, c *connection, mechanism string, reason error) {
 	s.failed(c, mechanism, reason)
 	select {
@@ -251,12 +252,13 @@ func isFromOtherSite(r *http.Request) bool {
 	return err != nil || !strings.EqualFold(u.Host, r.Host)
 }
 
-// isAddressed reports whether the Host header names this server. A page of another site can make its own name resolve to
-// this machine, and then use, without an Origin header, what needs no login.
+// isAddressed reports whether the Host header names this server. The check prevents DNS rebinding: another site can make
+// its own host name resolve to this machine, and its pages could then use everything that needs no login, without sending
+// an Origin header.
 //
-// On a local network, any machine can answer for a name without a dot. That gives it nothing where it can connect itself.
-// But it could lead a browser on this machine to a listener that others cannot reach, so such a name is not accepted from
-// this machine unless it is known.
+// Names without a dot are accepted from remote clients. Any machine on the local network can claim such a name, but it
+// gains nothing if it can reach the listener itself. It could, however, lead a browser on this machine to a listener that
+// only this machine can reach. So from a loopback address, such a name must be a known one.
 func (s *Server) isAddressed(r *http.Request) bool {
 	host := r.Host
 	if h, _, err := net.SplitHostPort(host); err == nil {

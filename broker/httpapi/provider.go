@@ -23,7 +23,7 @@ import (
 const (
 	providerTimeout  = 10 * time.Second // of one request to the provider
 	maxProviderBytes = 256 << 10        // of one answer
-	// The addresses of the provider are read again after discoveryLifetime, and discoveryPause after a failure.
+	// The provider's endpoint URLs are fetched again after discoveryLifetime, or after discoveryPause if the fetch failed.
 	discoveryLifetime = 10 * time.Minute
 	discoveryPause    = 2 * time.Second
 )
@@ -89,7 +89,8 @@ func (p *Provider) discover() (*endpoints, error) {
 	return e, nil
 }
 
-// ask sends a request to the provider and decodes its answer. Of a refusal, the error has only the code of RFC 6749.
+// ask sends a request to the provider and decodes its answer. If the provider rejects the request, the error includes only
+// the RFC 6749 error code from the response body.
 func (p *Provider) ask(r *http.Request, answer any) error {
 	r.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(r)
@@ -144,8 +145,9 @@ func (p *Provider) redeem(ctx context.Context, code, redirect, verifier, nonce s
 	return tokens.Access, nil
 }
 
-// checkIdentity checks that an ID token is the provider's, for this client, and of this login (OpenID Connect Core 1.0,
-// section 3.1.3.7). It reads the provider's keys each time: only logins that the provider has accepted get here.
+// checkIdentity checks that an ID token was issued by the provider, to this client, for this login (OpenID Connect Core
+// 1.0, section 3.1.3.7). It fetches the provider's keys on every call. That is acceptable, because only logins that the
+// provider has accepted get this far.
 func (p *Provider) checkIdentity(ctx context.Context, e *endpoints, token, nonce string) error {
 	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: e.Keys, Transport: p.client.Transport})
 	if err != nil {

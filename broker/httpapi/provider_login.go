@@ -32,13 +32,14 @@ const (
 	providerGuess = "\x00provider"
 )
 
-// attempt is a login at the provider that is under way, by the authorization code flow with PKCE (RFC 7636). The server keeps
-// nothing of it: it goes to the provider and back in the parameter state. Its proof, its nonce and its code verifier are
-// digests of it and of the cookie, so only the browser that began it can end it. A login replaces the cookie.
+// attempt is a login in progress at the provider, using the authorization code flow with PKCE (RFC 7636). The server stores
+// nothing about it: the attempt travels to the provider and back in the "state" parameter. The signature in that parameter,
+// the nonce and the code verifier are keyed digests of the attempt and the browser's cookie, so only the browser that
+// started the login can finish it. A successful login replaces the cookie.
 type attempt struct {
 	server  *Server
 	browser sessionKey
-	text    string // random value, end in Unix seconds and next page, with spaces between them
+	text    string // random value, expiry in Unix seconds and next page, separated by spaces
 }
 
 func (a *attempt) derive(purpose string) string {
@@ -50,8 +51,8 @@ func (a *attempt) state() string {
 	return a.derive("state") + "." + base64.RawURLEncoding.EncodeToString([]byte(a.text))
 }
 
-// attemptOf returns the attempt of a state, and the page to go to. It reports false unless this browser has begun it, not
-// long ago.
+// attemptOf decodes a "state" parameter into the attempt and the page to show after the login. It reports false if the
+// attempt has expired or was not started by this browser.
 func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *attempt, next string, ok bool) {
 	_, encoded, _ := strings.Cut(state, ".")
 	text, _ := base64.RawURLEncoding.DecodeString(encoded)
@@ -122,7 +123,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		return
 	}
 	network := auth.NetworkOf(c.address)
-	if !s.mayGuess(w, r, network, providerGuess) { // every client can make the broker ask the provider
+	if !s.mayGuess(w, r, network, providerGuess) { // rate-limited, because any client can make the broker contact the provider
 		return
 	}
 	who, err := s.providerIdentity(r, c, a, q)
@@ -132,9 +133,9 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		return
 	}
 	s.guesses.succeeded(network, providerGuess, time.Now())
-	c.login.known = false // this login has an event of its own
+	c.login.known = false // make record write a new audit event for this login
 	f := s.record(c, "OIDC", who.Principal)
-	c.login.known = false // this connection may have other sessions, or none
+	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f != nil {
 		site.Public(w, r, f.status, f.message)
 		return
@@ -158,7 +159,7 @@ func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q 
 	if err != nil {
 		return nil, fmt.Errorf("the access token: %w", err)
 	}
-	if !time.Now().Before(who.ExpiresAt) { // OAUTHBEARER allows for clocks that differ
+	if !time.Now().Before(who.ExpiresAt) { // the token check tolerates clock skew, so it may accept an expired token
 		return nil, errors.New("the access token has expired")
 	}
 	return who, nil

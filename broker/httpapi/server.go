@@ -26,11 +26,12 @@ import (
 const (
 	headerTimeout  = 10 * time.Second
 	readTimeout    = 30 * time.Second // of a whole request
-	writeTimeout   = 60 * time.Second // from the end of its header on
+	writeTimeout   = 60 * time.Second // counted from the end of the request header
 	idleTimeout    = 5 * time.Minute
 	maxHeaderBytes = 16 << 10
 
-	// Limits for a client that is alone. The same number again is in reserve for other clients; see package places.
+	// Limits that apply when only one client network uses the listener. A reserve of the same size is kept for other
+	// networks; see package places.
 	maxConnections = 256
 	maxRequests    = 32
 )
@@ -46,7 +47,7 @@ type Options struct {
 	Passwords *security.Passwords // nil if no client can log in with a password
 	Tokens    *security.Bearer    // nil if no client can log in with an access token
 	Anonymous bool                // clients need not log in
-	Handler   http.Handler        // of requests whose caller is known; see CallerOf
+	Handler   http.Handler        // serves authenticated requests; see CallerOf
 	Site      *Site               // for people with browsers; nil for programs
 }
 
@@ -55,7 +56,7 @@ type Server struct {
 	opts        Options
 	listener    net.Listener
 	server      *http.Server
-	connections atomic.Uint64 // accepted so far; numbers them
+	connections atomic.Uint64 // number accepted so far; the source of connection ids
 	digestKey   [32]byte      // key for digests of passwords, so that they are useless outside this process
 
 	sessions sessions // of a Site
@@ -63,7 +64,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	open     places.Places[netip.Addr] // connections, by auth.NetworkOf
-	requests places.Places[netip.Addr] // in progress; likewise
+	requests places.Places[netip.Addr] // requests in progress, by auth.NetworkOf
 }
 
 // Listen opens the listener. Clients are served when Serve is called.
@@ -122,15 +123,15 @@ func (s *Server) Serve() {
 	}()
 }
 
-// Close closes the listener. Requests in progress get until ctx ends.
+// Close closes the listener. Requests in progress may continue until ctx is done.
 func (s *Server) Close(ctx context.Context) {
 	if s.server.Shutdown(ctx) != nil {
 		s.server.Close()
 	}
-	s.listener.Close() // Shutdown does it only after Serve
+	s.listener.Close() // Shutdown closes the listener only if Serve has been called
 }
 
-// limited is a listener that closes connections for which there is no place.
+// limited is a listener that immediately closes connections that exceed the connection limit.
 type limited struct {
 	net.Listener
 	s *Server
@@ -154,7 +155,7 @@ func (l limited) Accept() (net.Conn, error) {
 	}
 }
 
-// counted is a connection that takes up a place until it is closed.
+// counted is a connection that counts against the connection limit until it is closed.
 type counted struct {
 	net.Conn
 	s      *Server
@@ -227,7 +228,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 
 var errTooMany = &refusal{http.StatusServiceUnavailable, "too many requests at a time", true}
 
-// begin takes a place for a request of a client. It reports false if there is none.
+// begin counts a request against the limit on requests in progress. It reports false if the limit is reached.
 func (s *Server) begin(c *connection) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

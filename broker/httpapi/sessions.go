@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// A session ends when its user has opened no page for sessionIdle, and sessionLifetime after the login at the latest.
+	// A session ends when its user has opened no page for sessionIdle, and in any case sessionLifetime after the login.
 	sessionIdle     = 30 * time.Minute
 	sessionLifetime = 12 * time.Hour
 	// maxSessionsOf is the number of sessions that one principal can have. Another login ends its oldest one.
@@ -25,7 +25,7 @@ type sessionKey [32]byte
 type session struct {
 	key       sessionKey
 	principal auth.Principal
-	ends      time.Time   // at the latest
+	ends      time.Time   // when the session ends even if it is in use
 	used      time.Time   // when its user last opened a page
 	holds     func() bool // reports whether the credential of the login is unchanged; may be nil
 }
@@ -42,8 +42,8 @@ type sessions struct {
 	counts map[auth.Principal]int
 }
 
-// find returns the principal of a session. A page that a person opens renews the session; one that a script loads again
-// by itself does not.
+// find returns the principal of a session. If opened is true, the user opened the page, and the session's idle timer
+// restarts. Automatic reloads by a script do not restart it.
 func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Principal, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,8 @@ func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Princi
 	return found.principal, true
 }
 
-// add begins a session. expires is when the credential of the login does, or zero. For holds see session.
+// add starts a session. The argument expires is when the login's credential expires, or zero if it does not. For the
+// argument holds, see session.holds.
 func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Time, holds func() bool) {
 	ends := now.Add(sessionLifetime)
 	if !expires.IsZero() && expires.Before(ends) {

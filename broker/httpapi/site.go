@@ -28,18 +28,19 @@ const (
 	maxUserBytes  = 256     // of a name in a login form
 )
 
-// Site makes a listener one for people with browsers. They log in by a form and get a session, whose cookie the browser
+// Site configures a listener for users with browsers. They log in by a form and get a session, whose cookie the browser
 // sends with every request. Clients with a certificate, and those that need not log in, have no session.
 //
 // Every form has the value of FormToken in a field named token. Other sites cannot read it, so they cannot send forms in
 // the name of a user. All POST requests without it are refused.
 type Site struct {
-	// Public answers requests of clients that have to log in: with what the login form needs, and else with the form
-	// itself. status and problem are those of a refused login, or 0 and "".
+	// Public answers requests from clients that have not logged in. It serves the assets that the login form needs, and the
+	// form itself for any other path. After a failed login, status and problem describe the failure; otherwise they are 0
+	// and "".
 	Public func(w http.ResponseWriter, r *http.Request, status int, problem string)
-	// Refuse answers a request that no handler gets, with a page.
+	// Refuse answers a rejected request with an error page.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, problem string)
-	// Provider is where people can log in too, or nil. It needs Options.Tokens.
+	// Provider is an OpenID Connect provider at which users can also log in, or nil. It requires Options.Tokens.
 	Provider *Provider
 }
 
@@ -72,8 +73,8 @@ func MayCall(r *http.Request) *request.Caller {
 	return c
 }
 
-// siteHeaders are on every response of a Site. A page loads nothing from elsewhere, runs no script that stands in it, is
-// shown in no frame, and sends forms only here.
+// siteHeaders are set on every response of a Site. They forbid a page to load anything from other origins, run inline
+// scripts, appear in a frame, or submit forms to other origins.
 var siteHeaders = map[string]string{
 	"Cache-Control":                "no-store",
 	"X-Content-Type-Options":       "nosniff",
@@ -163,8 +164,9 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// checkSource refuses requests that a browser sends for a page of another site. Only links from there are followed. The
-// browser has checked the name of a server with TLS; without it, another site may have made its own name point here.
+// checkSource refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
+// Without TLS it also checks the Host header, because another site may have made its own name resolve to this server. With
+// TLS the browser has already verified the name.
 func (s *Server) checkSource(r *http.Request) *refusal {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost:
@@ -181,14 +183,14 @@ func (s *Server) checkSource(r *http.Request) *refusal {
 	return nil
 }
 
-// isOpened reports whether a person has opened the page, and no script has loaded it again.
+// isOpened reports whether the request is a navigation by the user, as opposed to a background request by a script.
 func isOpened(r *http.Request) bool {
 	mode := r.Header.Get("Sec-Fetch-Mode")
 	return mode == "" || mode == "navigate"
 }
 
-// cookieName returns the name of the cookie. Cookies do not tell ports apart, and several brokers may run on one machine.
-// With the prefix __Host- no other host of the domain can set the cookie.
+// cookieName returns the name of the cookie. The name includes the port, because browsers share cookies between ports and
+// several brokers may run on one machine. With the prefix __Host- no other host of the domain can set the cookie.
 func (s *Server) cookieName(r *http.Request) string {
 	_, port, _ := net.SplitHostPort(s.Address())
 	if r.TLS != nil {
@@ -219,8 +221,8 @@ func (s *Server) newBrowser(w http.ResponseWriter, r *http.Request) string {
 	return value
 }
 
-// browserUsesTLS reports whether the browser has come by HTTPS, to this server or to a proxy before it. The headers need
-// no trust: a false one only keeps its sender from getting the cookie back.
+// browserUsesTLS reports whether the browser connected by HTTPS, either to this server or to a proxy in front of it. Forged
+// headers do no harm: they only cause the sender's own cookie not to be sent back.
 func browserUsesTLS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }
@@ -243,7 +245,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	}
 	unchanged := s.opts.Passwords.Unchanged(user)
 	who, f := s.checkPassword(r, c, "form", user, password)
-	c.login.known = false // this connection may have other sessions, or none
+	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f == nil || f.status != http.StatusUnauthorized {
 		s.guesses.succeeded(network, user, time.Now())
 	}
@@ -254,7 +256,8 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	s.beginSession(w, r, before, who, time.Time{}, unchanged, r.PostForm.Get("next"))
 }
 
-// mayGuess counts a login that may turn out wrong. If it reports false, it has refused the request.
+// mayGuess applies the rate limit on failed logins to a login attempt. If it reports false, it has already refused the
+// request.
 func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.Addr, user string) bool {
 	wait := s.guesses.begin(network, user, time.Now())
 	if wait > 0 {
@@ -263,8 +266,8 @@ func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.
 	return wait <= 0
 }
 
-// beginSession answers a successful login. It gives the browser a new random value: the old one may have been set by another
-// client that knows it. expires is when the credential does, or zero. For holds see session.
+// beginSession answers a successful login. It gives the browser a new cookie, because an attacker may have planted the old
+// one (session fixation). For the arguments expires and holds, see sessions.add.
 func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who auth.Principal, expires time.Time, holds func() bool, next string) {
 	s.sessions.remove(before)
 	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now(), expires, holds)
@@ -274,7 +277,8 @@ func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before ses
 // EndSessions ends all sessions of a principal.
 func (s *Server) EndSessions(who auth.Principal) { s.sessions.removeOf(who) }
 
-// localPath returns a path of this site to go to after the login. A link to the login form may name any address.
+// localPath returns next if it is a path on this site, and "/" otherwise. A link to the login form can put any URL in next,
+// and the redirect after the login must not leave the site.
 func localPath(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\r\n\t") {
 		return "/"

@@ -9,7 +9,7 @@ import (
 // floodRefusals is how many connections have to be refused between two checks to count as a flood.
 const floodRefusals = 10
 
-// floodState has the count of refused connections at the last check.
+// floodState holds the count of refused connections at the last check.
 type floodState struct{ refused int64 }
 
 func (w *Watch) checkFlood() []finding {

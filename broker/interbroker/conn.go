@@ -74,8 +74,8 @@ func (c *Conn) Request(ctx context.Context, request kmsg.Request) (kmsg.Response
 	return c.request(ctx, request, nil)
 }
 
-// RequestReusing is Request for a series of large responses. It reuses their buffer: byte fields of a response are valid
-// only until the next call of RequestReusing.
+// RequestReusing is like Request, but for a series of large responses. It reuses their buffer: byte fields of a response
+// are valid only until the next call of RequestReusing.
 func (c *Conn) RequestReusing(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	return c.request(ctx, request, &c.reuse)
 }
@@ -189,8 +189,9 @@ type reusedBuffer struct {
 }
 
 const (
-	minReusedBytes  = 64 << 10 // smaller frames have memory of their own
-	maxUnusedFrames = 20       // an idle follower gets one frame per replica.fetch.wait.max.ms
+	minReusedBytes = 64 << 10 // smaller frames get a buffer of their own
+	// the buffer is freed after this many small frames; an idle follower gets one per replica.fetch.wait.max.ms
+	maxUnusedFrames = 20
 )
 
 // take returns an empty buffer for a frame of size bytes.

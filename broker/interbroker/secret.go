@@ -27,7 +27,7 @@ const minSecretLength = 32
 //
 // Both ends of a connection have to use the same key, and nodes that have not been restarted yet know only the old one.
 // So the connecting node names its keys in the handshake, and the other end chooses one that it has too.
-type Secret struct{ keys []key } // the present one first
+type Secret struct{ keys []key } // the current key first
 
 // key is a private key with its certificate, both derived from one secret text.
 type key struct {

@@ -22,7 +22,7 @@ type stream struct {
 	address   netip.Addr
 	byToken   bool        // the principal is the owner of a delegation token
 	expiresAt time.Time   // of the session; zero for never
-	expiry    *time.Timer // closes the stream then; nil for never
+	expiry    *time.Timer // closes the stream at expiresAt; nil if the session never expires
 }
 
 var errByToken = errors.New("a delegation token does not make a node of the cluster")

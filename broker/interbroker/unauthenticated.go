@@ -16,9 +16,9 @@ const maxUnauthenticated = 128
 
 // unauthenticated holds the connections that have not become a stream yet.
 //
-// If there are too many, the network with the most connections loses its oldest one. So silent connections cannot keep
-// out nodes of other networks. They cannot keep out nodes of their own network either, because a login takes only
-// milliseconds.
+// If there are too many, the network with the most connections loses its oldest one. So an attacker's idle connections
+// cannot lock out nodes on other networks. They cannot keep out nodes of their own network either, because a login takes
+// only milliseconds.
 type unauthenticated struct {
 	mu    sync.Mutex
 	conns []pendingConn // the oldest first

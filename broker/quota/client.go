@@ -93,7 +93,7 @@ func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount flo
 	return s.waits(ms)
 }
 
-// Take is Record, but counts nothing if the client must be throttled. It is for a fetch over its quota, whose response
+// Take is like Record, but counts nothing if the client must be throttled. It is for a fetch over its quota, whose response
 // is then left empty.
 func (c *Client) Take(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.locked(m, kind, user, clientID, now)

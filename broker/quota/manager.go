@@ -92,7 +92,7 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 // maxClientIDBytes is the length above which a sensor has only the beginning and a digest of its client id.
 const maxClientIDBytes = 256
 
-// sensorOf returns the sensor for the key, and creates it if there is none. The parameter by is the client that needs it.
+// sensorOf returns the sensor for the key, and creates it if there is none. A new sensor is charged to the given owner.
 func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	by.address = auth.NetworkOf(by.address)
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
@@ -105,7 +105,7 @@ func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	}
 	if nowMs := m.ms(now); len(m.sensors) >= m.opts.MaxSensors && nowMs >= m.lookMs {
 		m.expireLocked(now)
-		m.lookMs = nowMs + 1000 // otherwise each new client id would cost a search through all
+		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
 	if !m.places.Take(by) {
 		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: named(by.user)}, others: by}
@@ -182,7 +182,7 @@ func (m *Manager) RecordConnection(ip netip.Addr, now time.Time) time.Duration {
 	return s.waits(min(ms, s.window.sizeMs))
 }
 
-// waits counts a throttling and returns its duration. The caller holds s.mu.
+// waits records that a client is throttled for ms milliseconds, and returns that time as a Duration. The caller holds s.mu.
 func (s *sensor) waits(ms int64) time.Duration {
 	if ms > 0 {
 		s.throttled++

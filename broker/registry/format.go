@@ -23,8 +23,8 @@ var schemaTypes = []string{typeJSON, typeProtobuf, typeAvro} // in Confluent's o
 
 // content is a parsed schema of any type.
 type content interface {
-	// Text returns the text that is stored: without what does not matter, such as white space. If normalize is true, what
-	// can be in any order is sorted.
+	// Text returns the text to store, without insignificant parts such as white space. If normalize is true, elements whose
+	// order does not matter are sorted.
 	Text(normalize bool) string
 	// reads returns the reasons why a reader with this schema cannot read all data of a writer's schema of the same type.
 	reads(writer content) (problems []string, err error)
@@ -65,8 +65,9 @@ func parse(kind, text string, imports []document.Import) (c content, err error) 
 	return nil, errorf(codeInvalidSchema, "This registry cannot read schemas of the type %.100s", kind)
 }
 
-// formOf returns a text that equal schemas share; "" if this registry cannot read the schema. A schema with references is
-// only equal to one with the same references. They are not read, because the topic can have them in any order.
+// formOf returns a schema's form: a digest that is the same for equal schemas. It returns "" if this registry cannot parse
+// the schema. Schemas are equal only if their references are equal too. The referenced schemas are not read, because they
+// may come later in the topic.
 func formOf(kind, text string, references []Reference) (form string) {
 	form, err := plainFormOf(kind, text, len(references) > 0)
 	if err != nil {
@@ -75,7 +76,7 @@ func formOf(kind, text string, references []Reference) (form string) {
 	return digestOf(kind, form, references)
 }
 
-// digestOf returns the result of formOf for that of plainFormOf.
+// digestOf computes the result of formOf from the result of plainFormOf.
 func digestOf(kind, form string, references []Reference) string {
 	head, err := json.Marshal(struct {
 		Type       string

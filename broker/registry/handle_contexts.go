@@ -15,16 +15,16 @@ const (
 	maxContextBytes     = 255
 )
 
-// prefix is what /contexts/NAME before a path says. Clients have it in the address of the registry.
+// prefix holds the optional /contexts/NAME at the start of a request path. Clients include it in the registry's URL.
 type prefix struct {
-	context string // of subjects that name none
+	context string // the context for subjects that do not name one
 	isGiven bool
 }
 
 type prefixKey struct{}
 
-// cutPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the last one
-// counts: a client may add one to an address that has one.
+// cutPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the
+// last one applies, because a client may add a prefix to a URL that already has one.
 func cutPrefix(path string) (p prefix, rest string, err error) {
 	for {
 		path = strings.TrimLeft(path, "/")
@@ -56,8 +56,9 @@ func invalidContext(label string) *Error {
 	return errorf(codeInvalidSubject, "The specified context %.300q is not a valid context", label)
 }
 
-// checkSubject returns an error unless a client in a context may name a subject so. Unless needsName is true, it may name a
-// whole context. A name must not look like a context itself: the subject would be another one when it is read again.
+// checkSubject returns an error if the subject name is not valid for a client in the given context. If needsName is false,
+// it may name a whole context. The part after the context must not itself look like a context, because it would be parsed
+// as a different subject when it is read back.
 func checkSubject(context, given string, needsName bool) error {
 	name := given
 	if strings.HasPrefix(given, contextMark) {
@@ -76,8 +77,8 @@ func isPrintable(text string, maxBytes int) bool {
 	return len(text) <= maxBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// selection returns which subjects the parameter subjectPrefix selects. otherwise stands for it if the request has neither
-// the parameter nor a context before its path.
+// selection returns a filter for the subjects that the query parameter subjectPrefix selects. The argument otherwise is the
+// default, used if the request has neither that parameter nor a context prefix in its path.
 func (c *call) selection(otherwise string) func(subject string) bool {
 	given := c.query.Get("subjectPrefix")
 	if !c.query.Has("subjectPrefix") && !c.within.isGiven {

@@ -25,7 +25,7 @@ type candidate struct {
 }
 
 // candidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
-// registers a rule, for example, relies on it.
+// registers a rule, for example, relies on the rule being enforced.
 func (c *call) candidate() (s candidate, err error) {
 	fields, err := c.body()
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *candidate) read(text string, imports []document.Import, normalize bool)
 		return err
 	}
 	s.text = s.parsed.Text(normalize)
-	if p, ok := s.parsed.(protobufContent); ok { // to parse it again would take half as long as all before
+	if p, ok := s.parsed.(protobufContent); ok { // reuse the parsed schema; parsing it again would add about half to the time
 		s.form = digestOf(s.kind, p.Form(), resolve(s.context, s.references))
 	} else {
 		s.form = formOf(s.kind, s.text, resolve(s.context, s.references))
@@ -117,7 +117,8 @@ func (c *call) references(s *candidate, field json.RawMessage) (imports []docume
 		imports, err = state.imports(s.context, s.references)
 		return err
 	})
-	for _, r := range resolve(s.context, s.references) { // after view, because the caller may see a subject for what refers to it
+	// checked after c.view, because a caller may be allowed to read a subject through a schema that refers to it
+	for _, r := range resolve(s.context, s.references) {
 		if err := c.checkReadable(r.Subject, r.Version); err != nil {
 			return nil, err
 		}
@@ -182,7 +183,7 @@ func (c *call) register() (any, error) {
 	}
 	var id int
 	err = c.who.Administer(c.resource(), "register a schema", func() (err error) {
-		defer c.meter.set(c.meter.set(false)) // the comparisons count; see work.do
+		defer c.meter.set(c.meter.set(false)) // charge the caller for the time of the comparisons; see work.do
 		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
 		return err
 	})
@@ -190,7 +191,8 @@ func (c *call) register() (any, error) {
 }
 
 // importVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
-// all subjects of a context share its ids: a caller could take those that the records of other topics have, or the last one.
+// all subjects of a context share its ids: a caller could otherwise claim ids that appear in the records of other topics,
+// or the highest possible id.
 func (c *call) importVersion(given candidate) error {
 	if err := c.view(func(s *State) error { return s.checkMode(c.subject, modeImport) }); err != nil {
 		return err
@@ -206,8 +208,8 @@ func (c *call) importVersion(given candidate) error {
 	})
 }
 
-// checkCompatibility answers whether a schema is compatible with one version, or with all versions that count at the
-// subject's level.
+// checkCompatibility answers whether a schema is compatible with one version, or with all versions that the subject's
+// compatibility level covers.
 func (c *call) checkCompatibility() (any, error) {
 	if err := check(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err

@@ -125,8 +125,8 @@ func (c *call) listVersions() (any, error) {
 	return page(c, numbers), err
 }
 
-// find returns the version with the number in the path. The caller may read it if it may describe the subject, or one with
-// a schema that refers to the version: that schema cannot be used without it.
+// find returns the version with the number in the path. The caller may read it if it may describe the subject, or another
+// subject whose schema refers to this version, because that schema is unusable without the version.
 func (c *call) find() (v *Version, err error) {
 	number, err := c.version()
 	if err != nil {
@@ -239,7 +239,8 @@ func (c *call) schema() (*Schema, error) {
 		id, labelOf(found[0].Context), labelOf(found[1].Context))
 }
 
-// hiddenSchema refuses an id that the caller sees in no subject, unless the ACLs are in a dry run.
+// hiddenSchema handles a request for an id that belongs to no subject that the caller may see. It returns an error, unless
+// the ACLs are in dry-run mode.
 func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
 	c.h.store.View(func(s *State) {
 		if found = s.space(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
@@ -250,7 +251,8 @@ func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
 		return nil, schemaNotFound()
 	}
 	if err := check(c.who, acl.Describe, subject); err != nil { // logs which ACL would allow it
-		return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id) // the caller may not know their names
+		// do not reveal the subjects' names
+		return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id)
 	}
 	return found, nil
 }
@@ -270,7 +272,7 @@ func (c *call) getSchema() (any, error) {
 	if c.flag("fetchMaxId") {
 		c.h.store.View(func(state *State) { a.MaxID = state.space(s.Context).maxID })
 	}
-	if c.flag("includeSubjects") { // Karapace's REST proxy asks so, and fails without the list
+	if c.flag("includeSubjects") { // Karapace's REST proxy sets this parameter, and fails without the list
 		a.Subjects, err = c.subjectsOf()
 	}
 	return a, err

@@ -30,8 +30,8 @@ func (c *call) getLevel() (any, error) {
 	return levelAnswer{level}, err
 }
 
-// putLevel sets the level of a subject or of a context. If the level is in force already, the right to write is
-// enough, because a client for Node sets the level after it has registered the first schema of a subject.
+// putLevel sets the compatibility level of a subject or a context. If that level is already in effect, the Write right is
+// enough, because a Node.js client sets the level after it registers a subject's first schema.
 func (c *call) putLevel() (any, error) {
 	fields, err := c.body()
 	if err != nil {
@@ -78,8 +78,8 @@ func (c *call) putLevel() (any, error) {
 	}
 }
 
-// mayPutLevel returns an error unless the caller may set a level. If mayAlter is false, it may do so only while the level
-// is in force already.
+// mayPutLevel returns an error unless the caller may set a level. If the result mayAlter is false, the caller may only set
+// the level that is already in effect.
 func (c *call) mayPutLevel(level Level) (mayAlter bool, err error) {
 	if isContext(c.subject) {
 		return true, checkCluster(c.who)

@@ -34,7 +34,7 @@ type Handler struct {
 	mux    http.ServeMux
 	turns  *auth.Turns // see work
 
-	failing struct { // the topic
+	failing struct { // limits how often failures of the schemas topic are logged
 		mu   sync.Mutex
 		logs request.RetryLog
 	}
@@ -48,7 +48,7 @@ type call struct {
 	query   url.Values
 	meter   *meter // nil if no client has a quota on time
 	within  prefix
-	subject string // of the path, as the State has it; the context alone if the path names none
+	subject string // the subject in the path, qualified with its context; only the context if the path has no subject
 }
 
 // NewHandler returns the API over a store.
@@ -108,8 +108,8 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// Clients write a slash too many at the end, or at the beginning if the address that they were given ends with one. The
-	// mux would redirect them, and they would send a POST request again as GET.
+	// Some clients send an extra slash at the end of the path, or at its start if their base URL ends with one. Remove it
+	// here. Otherwise the mux would redirect them, and they would resend a POST request as GET.
 	sent := r.URL.EscapedPath()
 	within, path, err := cutPrefix(sent)
 	if err != nil {
@@ -226,7 +226,8 @@ func (c *call) resource() string {
 // flag reports whether a parameter is true. It ignores case, because Python clients write True.
 func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(name), "true") }
 
-// refresh brings the State up to date. To read a large topic for the first time may take longer than a change of leaders.
+// refresh brings the State up to date. Once the State has been loaded, it waits only as long as a leader change should
+// take. The first load has no such limit, because reading a large topic may take longer.
 func (c *call) refresh() error {
 	defer c.meter.set(c.meter.set(false))
 	ctx := c.Context()
@@ -238,9 +239,9 @@ func (c *call) refresh() error {
 	return c.h.store.Refresh(ctx)
 }
 
-// view calls fn with a State that contains everything that was written before the request. If the topic cannot be read
-// now, it calls fn with the last State: most requests ask for what has long been there, and producers and consumers could
-// not start without it. But fn's error then may be wrong, because the rest is not known.
+// view calls fn with a State that contains everything written before the request. If the topic cannot be read now, it uses
+// the last known State, because most requests are for old schemas, and producers and consumers cannot start without them.
+// An error from fn may then be due to the stale State, so view returns the read error instead.
 func (c *call) view(fn func(*State) error) (err error) {
 	outdated := c.refresh()
 	if outdated != nil && !c.h.store.IsLoaded() {

@@ -7,23 +7,24 @@ import (
 )
 
 const (
-	// trustedFor is how long RemoveKnown accepts ids without a look at the topic. So long it may accept the id of a version
-	// that was deleted permanently by way of another broker.
+	// trustedFor is how long RemoveKnown accepts known ids without checking the topic for changes. During that time it may
+	// accept the id of a version that was permanently deleted through another broker.
 	trustedFor = 10 * time.Second
-	// glance is how long such a look may delay a caller whose ids are all known.
+	// glance is the longest that such a check may delay a caller whose ids are all known.
 	glance = 200 * time.Millisecond
-	// firstSchemaWait is how long it may take until this broker learns that another one has created the topic.
+	// firstSchemaWait is how long this broker may take to learn that another broker has created the topic.
 	firstSchemaWait = time.Second
 )
 
-// RemoveKnown removes from a set the ids that versions of a subject have, including softly deleted versions. If ids are left,
-// it has read all that was written before the call, on any broker; it returns an error if it could not. Known ids need no
-// leader of the topic. Any number of goroutines may call it.
+// RemoveKnown removes from the set ids every schema id that belongs to a version of the subject, including soft-deleted
+// versions. Before it leaves an id in the set, it reads everything that any broker wrote before the call, and returns an
+// error if it cannot. If all ids are already known, it succeeds even while the topic has no leader. It is safe for
+// concurrent use.
 func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]bool) error {
 	began := time.Now()
 	if last := s.glanced.Load(); (last == nil || began.Sub(*last) > trustedFor) && s.glanced.CompareAndSwap(last, new(began)) {
 		brief, cancel := context.WithTimeout(ctx, glance)
-		s.attempt(brief) // if it fails, the last State has to do
+		s.attempt(brief) // on failure, use the last known State
 		cancel()
 	}
 	if s.removeKnown(subject, ids); len(ids) == 0 {
@@ -39,7 +40,8 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 	}
 }
 
-// removeKnown looks at the current State. It reports whether that has never had a schema.
+// removeKnown removes the ids that the current State knows for the subject. It reports whether the default context has
+// never had a schema.
 func (s *Store) removeKnown(subject string, ids map[int32]bool) (isEmpty bool) {
 	s.mu.RLock()
 	versions, isEmpty := s.state.subjects[subject], s.state.space("").maxID == 0

@@ -31,7 +31,7 @@ func parseLevel(text string) (Level, bool) {
 
 func (l Level) isTransitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
 
-// problems returns the reasons why a schema cannot follow an earlier one at this level.
+// problems returns the reasons why the schema next is incompatible with an earlier schema at this level.
 func (l Level) problems(next, earlier content) (all []string, err error) {
 	defer fault.Recover(&err)
 	base := Level(strings.TrimSuffix(string(l), "_TRANSITIVE"))

@@ -6,17 +6,17 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/quota"
 )
 
-// quotaClientID is the client id under which quotas apply to requests of the registry.
+// quotaClientID is the client id used to look up quotas for requests to the registry.
 const quotaClientID = "barnabas-registry"
 
-// meter measures how long a request works, without the time in which it waits for the topic, for its turn or for its body. It is
-// for one goroutine. A nil meter measures nothing.
+// meter measures a request's working time. It excludes the time spent waiting for the topic, for a work slot or for the
+// request body. It is not safe for concurrent use. A nil meter measures nothing.
 type meter struct {
 	since time.Time // zero while the request waits
 	used  time.Duration
 }
 
-// set notes whether the request works from now on, and returns whether it did until now.
+// set starts or pauses the measurement, and returns whether it was running before.
 func (m *meter) set(works bool) (worked bool) {
 	if m == nil {
 		return false
@@ -31,9 +31,9 @@ func (m *meter) set(works bool) (worked bool) {
 	return worked
 }
 
-// throttle lets the request wait if its caller is over the quota request_percentage, and then begins to measure it. HTTP has
-// no field for a throttle time, and clients that get an error ask again at once. As on other listeners, one wait is at most
-// one window of the quota.
+// throttle delays the request if its caller is over the request_percentage quota, and then starts the meter. It delays
+// instead of failing because HTTP has no field for a throttle time, and clients that get an error retry at once. As on
+// other listeners, a delay is at most one quota window.
 func (c *call) throttle() {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
 		return
@@ -61,7 +61,7 @@ func (c *call) use(d time.Duration) time.Duration {
 	return client.Record(c.who.Context.Quotas, quota.Request, c.who.Principal.Name, quotaClientID, d.Seconds()*100, time.Now())
 }
 
-// change is Store.change, of which only the time of decide counts.
+// change calls Store.change, and charges only the time spent in the function decide to the caller's quota.
 func (c *call) change(decide func(*State) ([]record, error)) error {
 	defer c.meter.set(c.meter.set(false))
 	return c.h.store.change(c.Context(), func(s *State) ([]record, error) {

@@ -14,8 +14,8 @@ import (
 var errMoved = errors.New("the subject has changed")
 
 // register makes a schema the newest version of a subject and returns its id. For some schemas the compatibility check
-// takes long, so it runs before change, while other requests go on. If the subject has changed since the check began,
-// the check is repeated.
+// takes long, so it runs before Store.change, where it does not block other writes. If the subject has changed since the
+// check began, the check is repeated.
 func (s *Store) register(ctx context.Context, w work, subject string, given candidate) (id int, err error) {
 	for {
 		var level Level
@@ -51,7 +51,8 @@ func (s *Store) register(ctx context.Context, w work, subject string, given cand
 	}
 }
 
-// incompatible returns the reasons why a schema cannot follow some versions at a level; none if it can.
+// incompatible returns the reasons why the schema next is incompatible with the given versions at a compatibility level.
+// The result is empty if it is compatible.
 func (s *Store) incompatible(ctx context.Context, w work, next candidate, level Level, versions []*Version) (problems []string, err error) {
 	if level == None {
 		return nil, nil
@@ -75,7 +76,7 @@ func (s *Store) incompatible(ctx context.Context, w work, next candidate, level 
 	return nil, nil
 }
 
-// compare returns the reasons why a schema cannot follow one version at this level.
+// compare returns the reasons why the schema next is incompatible with version v at this level.
 func (l Level) compare(next candidate, v *Version, imports []document.Import) (problems []string, err error) {
 	if v.Schema.Type != next.kind {
 		return []string{fmt.Sprintf("version %d has the type %.100s", v.Number, v.Schema.Type)}, nil

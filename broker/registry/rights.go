@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// topicOf returns the topic whose rights a subject has. It is the same in all contexts. topicOf reports false for a
-// subject that is for super users only.
+// topicOf returns the topic whose ACLs apply to a subject. The subject's context makes no difference. It reports false if
+// there is no such topic; only super users may access that subject.
 func topicOf(c *request.Caller, subject string) (topic string, ok bool) {
 	_, name := split(subject)
 	if topic, ok := namedTopic(name); ok || name == "" {
@@ -32,8 +32,9 @@ func namedTopic(subject string) (topic string, ok bool) {
 	})
 }
 
-// hasTopic reports whether the subject may use the memory that is reserved for topics that exist. Each topic has two such
-// subjects, in the default context. Only super users may use it for others, because a topic can have many of them.
+// hasTopic reports whether the subject may use the memory that is reserved for existing topics; see reservedFrom. Each
+// topic has two such subjects, TOPIC-key and TOPIC-value in the default context. For any other subject only super users may
+// use the reserve, because one topic can have many of those.
 func (c *call) hasTopic() bool {
 	if topic, ok := namedTopic(c.subject); ok {
 		return c.who.Context.Image().Topic(topic) != nil
@@ -68,7 +69,7 @@ func checkCluster(c *request.Caller) error {
 }
 
 // checkContext returns an error if a change of the subject would create its context, and the caller may not alter the
-// cluster. In a context of its own making, a client would be free of the levels and the modes that apply to it.
+// cluster. Otherwise a client could escape the compatibility levels and modes that apply to it by creating a new context.
 func (c *call) checkContext() error {
 	context, exists := contextOf(c.subject), false
 	if context == "" {

@@ -14,12 +14,12 @@ type Schema struct {
 	Type       string // AVRO, JSON or PROTOBUF
 	Text       string
 	References []Reference
-	Metadata   json.RawMessage // of Confluent's registry; nil for none
-	RuleSet    json.RawMessage // the same
+	Metadata   json.RawMessage // a field of Confluent's registry; nil if absent
+	RuleSet    json.RawMessage // a field of Confluent's registry; nil if absent
 
 	form     string          // see formOf
-	versions int             // that have it, also deleted ones; 0 after the last one was deleted permanently
-	subjects map[string]bool // subjects that have it, or had it; an id can be read with rights to one of them
+	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
+	subjects map[string]bool // subjects that use or have used it; rights to any one of them allow reading it by id
 	size     int             // see State.size
 	isGone   bool            // see State.gone
 }
@@ -28,7 +28,7 @@ type Schema struct {
 type Version struct {
 	Subject string
 	Number  int
-	Deleted bool // softly: requests that ask for deleted versions still get it
+	Deleted bool // soft-deleted: still returned to requests that ask for deleted versions
 	Schema  *Schema
 
 	key   []byte                     // of its record
@@ -45,7 +45,7 @@ type State struct {
 	contexts map[string]*idSpace
 	users    map[place]map[place]int // the versions whose schemas refer to a version, and how often
 	configs  map[string]config       // by subject, or by context
-	modes    map[string]mode         // the same
+	modes    map[string]mode         // by subject, or by context
 
 	// size is about how many bytes of memory all schemas, versions, levels and modes take, without the schemas in gone.
 	size int
@@ -63,7 +63,7 @@ func newState() *State {
 // entryBytes is about how many bytes of memory a version, a schema, a level or a mode takes without its texts.
 const entryBytes = 1 << 10
 
-// nameBytes is the same for a name in a map.
+// nameBytes is the approximate memory overhead of a name in a map.
 const nameBytes = 64
 
 func (s *State) putVersion(v *Version) {
@@ -83,7 +83,7 @@ func (s *State) putVersion(v *Version) {
 	}
 }
 
-// find returns the place of a version among those of its subject.
+// find returns the index of a version among those of its subject.
 func find(versions []*Version, number int) (i int, found bool) {
 	return slices.BinarySearchFunc(versions, number, func(v *Version, n int) int { return cmp.Compare(v.Number, n) })
 }
@@ -104,7 +104,7 @@ func (s *State) removeVersion(subject string, number int) {
 	s.subjects[subject] = left
 }
 
-// use counts a new version.
+// use updates the reference counts and sizes for a version that is being added.
 func (s *State) use(v *Version) {
 	schema := v.Schema
 	if schema.versions == 0 {
@@ -131,10 +131,10 @@ func (s *State) use(v *Version) {
 	}
 }
 
-// maxGoneBytes limits how much memory the schemas take whose versions were all deleted permanently.
+// maxGoneBytes limits the memory of schemas whose versions have all been permanently deleted.
 const maxGoneBytes = 16 << 20
 
-// drop counts a version that is no longer in subjects.
+// drop undoes State.use for a version that has been removed.
 func (s *State) drop(v *Version) {
 	schema := v.Schema
 	schema.versions--
@@ -160,7 +160,7 @@ func (s *State) drop(v *Version) {
 	for s.goneSize > s.maxGone {
 		oldest := s.gone[0]
 		s.gone = s.gone[1:]
-		if oldest.isGone { // else it has a version again
+		if oldest.isGone { // otherwise a new version uses the schema again
 			oldest.isGone = false
 			s.goneSize -= oldest.size
 			s.forget(oldest)
@@ -172,7 +172,7 @@ func (s *State) drop(v *Version) {
 func (s *State) forget(schema *Schema) {
 	sp := s.ownSpace(schema.Context)
 	if sp.schemas[schema.ID] != schema {
-		return // another registry has given the id again
+		return // another registry has reassigned the id
 	}
 	delete(sp.schemas, schema.ID)
 	ids := slices.DeleteFunc(sp.ids[schema.form], func(id int) bool { return id == schema.ID })

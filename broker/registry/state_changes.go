@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// find returns the version of a subject that has a schema; the newest one if there are several.
+// find returns the newest version of a subject whose schema has the given form (see formOf), or nil.
 func (s *State) find(subject, form string, deleted bool) *Version {
 	versions := s.Versions(subject, deleted)
 	for _, v := range slices.Backward(versions) {
@@ -28,18 +28,18 @@ func (s *State) candidates(subject string) []*Version {
 	return versions
 }
 
-// Limits for the memory that schemas take on each broker. A client that may write to one topic can fill only the
-// subjects of that topic. A client may have the right for all topics with a prefix, and so for any number of names. The second
-// half of the memory is therefore reserved for subjects whose topic exists, and for a little of each.
+// Limits for the memory that schemas take on each broker. A client with Write on one topic can fill only that topic's
+// subjects. But a prefixed ACL gives a client that right for any number of topic names. The second half of
+// the memory is therefore reserved for subjects whose topic exists, and each of them may use only a little of it.
 const (
 	maxSubjectBytes  = 16 << 20
 	maxTotalBytes    = 256 << 20
 	reservedFrom     = maxTotalBytes / 2
-	maxReservedBytes = 1 << 20 // of a subject, above reservedFrom
+	maxReservedBytes = 1 << 20 // limit per subject once the total exceeds reservedFrom
 )
 
-// checkRoom returns an error if size more bytes are too many. hasTopic reports whether the topic of the subject exists, or the
-// subject belongs to none.
+// checkRoom returns an error if adding size bytes would exceed the memory limits. If hasTopic is true, the reserved memory
+// may be used; see call.hasTopic.
 func (s *State) checkRoom(size int, hasTopic bool) error {
 	switch {
 	case s.size+size > maxTotalBytes:
@@ -66,8 +66,8 @@ func (s *State) register(subject string, given candidate) (id int, records []rec
 }
 
 // importVersion returns the records that add a version with the id that the client has chosen, and with its number unless
-// that is 0. It returns none if the subject has the version already. Compatibility is not checked. Neither an id nor a
-// version that exists gets another schema.
+// that is 0. It returns none if the subject has the version already. Compatibility is not checked. It refuses to change the
+// schema of an existing id or version.
 func (s *State) importVersion(subject string, given candidate) ([]record, error) {
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err
@@ -113,14 +113,14 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 			return nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
 		}
 	}
-	own := entryBytes // of the version
+	own := entryBytes // the size of the version itself
 	if len(given.references) > 0 {
 		own += len(mustEncode(given.references)) + nameBytes*len(given.references)
 	}
 	key, size := mustEncode(schemaKey{"SCHEMA", subject, number, 1}), own+len(given.text)
 	for _, v := range s.subjects[subject] {
 		if size += v.size + len(v.Schema.Text); v.Number == number {
-			key = v.key // a deleted version comes back; another registry may have written other bytes
+			key = v.key // restoring a deleted version: reuse its key, which another registry may have encoded differently
 		}
 	}
 	most := maxSubjectBytes

@@ -14,7 +14,7 @@ import (
 const (
 	contextMark = ":."  // begins a subject that names its context
 	anyContext  = ":*:" // begins a prefix of subjects in all contexts
-	// globalContext has no subjects. Its level and its mode apply to contexts that have none.
+	// globalContext has no subjects. Its level and its mode apply to contexts that do not set their own.
 	globalContext = ":.__GLOBAL:"
 )
 
@@ -45,7 +45,8 @@ func isContext(subject string) bool {
 	return name == ""
 }
 
-// qualify returns a subject as the State has it. The subject is in the given context unless it names its own.
+// qualify returns a subject with its context prefix, the form in which the State stores it. The argument context is used
+// unless the subject names its own.
 func qualify(context, subject string) string {
 	if strings.HasPrefix(subject, contextMark) {
 		context, subject = split(subject)
@@ -62,7 +63,7 @@ func contextNamed(label string) (context string, ok bool) {
 	return contextOf(contextMark + label + ":"), !strings.Contains(label, ":")
 }
 
-// idSpace has the ids of one context. It stays when the context is deleted, so that no id is assigned again.
+// idSpace holds the schema ids of one context. It stays when the context is deleted, so that no id is assigned again.
 //
 // Invariant: every id that was ever assigned is in schemas, or is at most maxRetired. maxRetired <= maxID.
 type idSpace struct {
@@ -74,7 +75,8 @@ type idSpace struct {
 	key        []byte           // of the record that creates the context; nil if there is none
 }
 
-// retire notes that ids up to one may have had schemas that the State does not know.
+// retire records that any id up to and including the given one may have belonged to a schema that the State no longer
+// knows.
 func (sp *idSpace) retire(id int) {
 	sp.maxRetired, sp.maxID = max(sp.maxRetired, id), max(sp.maxID, id)
 }
@@ -95,8 +97,8 @@ func (s *State) ownSpace(context string) *idSpace {
 	return s.contexts[context]
 }
 
-// inheritIDs keeps a new State from assigning the ids of an earlier one of the same topic. isLost reports that the topic
-// has lost records, so that any schema of the earlier State may be missing.
+// inheritIDs keeps a new State from reassigning ids that an earlier State of the same topic has used. If isLost is true,
+// the topic has lost records, so any schema of the earlier State may be missing.
 func (s *State) inheritIDs(earlier *State, isLost bool) {
 	for context, old := range earlier.contexts {
 		sp := s.ownSpace(context)
@@ -162,11 +164,10 @@ func (s *State) deleteContext(context string) ([]record, error) {
 	}
 }
 
-// readable returns the different schemas that an id can stand for, of those that a caller may read. It may read an id if
-// it sees a subject that has the id, or had it.
-//
-// The id is one of the subject's context. A consumer may not know the context of its records, so if searches is true and
-// the subject has never had the id, subjects of the same name in other contexts count too.
+// readable returns the distinct schemas that an id can refer to and that the caller may read. The caller may read a schema
+// if it sees a subject that uses or has used it. The id is looked up in the subject's context. A consumer may not know the
+// context of its records, so if the argument searches is true and the subject has never used the id, subjects of the same
+// name in other contexts are searched too.
 func (s *State) readable(id int, subject string, searches bool, sees func(subject string) bool) (found []*Schema) {
 	own := s.space(contextOf(subject)).schemas[id]
 	if own != nil && own.isSeen(subject, sees) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// record is a record to write. A nil value deletes what the key stands for.
+// record is a record to write. A nil value is a tombstone.
 type record struct{ key, value []byte }
 
 // Keys, with their fields in Confluent's order. The order matters, because compaction compares the bytes of keys.
@@ -125,7 +125,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	sp := s.ownSpace(context)
 	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema {
-		if schema != nil { // another registry has given the id again
+		if schema != nil { // another registry has reassigned the id
 			s.forget(schema)
 		}
 		schema = &Schema{Context: context, ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
@@ -151,7 +151,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	return nil
 }
 
-// given returns nil for null.
+// given returns value, or nil if value is JSON null.
 func given(value json.RawMessage) json.RawMessage {
 	if string(value) == "null" {
 		return nil

@@ -15,7 +15,8 @@ type Reference struct {
 	Version int    `json:"version"`
 }
 
-// resolve returns the references of a schema of a context with subjects as the State has them; nil for none.
+// resolve returns a copy of the references in which each subject is qualified with the given context; see qualify. It
+// returns nil if there are none.
 func resolve(context string, references []Reference) (resolved []Reference) {
 	for _, r := range references {
 		resolved = append(resolved, Reference{r.Name, qualify(context, r.Subject), r.Version})
@@ -23,13 +24,14 @@ func resolve(context string, references []Reference) (resolved []Reference) {
 	return resolved
 }
 
-// place names a version.
+// place identifies a version by subject and version number.
 type place struct {
 	subject string
 	number  int
 }
 
-// imports returns the schemas that references in a context refer to, and those that these refer to, which come first.
+// imports returns the schemas that the references refer to, directly or indirectly. Each schema comes after its own
+// dependencies.
 func (s *State) imports(context string, references []Reference) (list []document.Import, err error) {
 	seen, size := map[string]Reference{}, 0
 	var add func(references []Reference) error
@@ -59,7 +61,7 @@ func (s *State) imports(context string, references []Reference) (list []document
 	return list, add(resolve(context, references))
 }
 
-// maxImports limits how many other schemas one needs.
+// maxImports limits how many other schemas one schema may depend on.
 const maxImports = 200
 
 // referencedBy returns the versions whose schemas refer to a version, including deleted ones if deleted is true.
@@ -75,8 +77,8 @@ func (s *State) referencedBy(v *Version, deleted bool) (by []*Version) {
 	return by
 }
 
-// isUsedBy reports whether a schema refers to a version, directly or through others, in a subject for which is reports
-// true.
+// isUsedBy reports whether version v is referenced, directly or indirectly, from a subject that the given predicate
+// accepts.
 func (s *State) isUsedBy(v *Version, is func(subject string) bool) bool {
 	next, seen := []*Version{v}, map[*Schema]bool{v.Schema: true}
 	for len(next) > 0 {
@@ -95,8 +97,8 @@ func (s *State) isUsedBy(v *Version, is func(subject string) bool) bool {
 	return false
 }
 
-// checkUnused returns an error if another schema refers to one of the versions that are to be deleted. A deleted schema
-// can still be read, and then needs what it refers to, unless that is deleted permanently.
+// checkUnused returns an error if another schema refers to one of the versions that are to be deleted. For a permanent
+// deletion, references from soft-deleted schemas count too, because those schemas can still be read.
 func (s *State) checkUnused(versions []*Version, forGood bool) error {
 	for _, v := range versions {
 		if len(s.referencedBy(v, forGood)) > 0 {

@@ -76,24 +76,26 @@ func (s *State) applyMode(subject string, key, value []byte) error {
 	return nil
 }
 
-// Level returns the level that is in force for a subject or a context, and whether it is its own. As in Confluent's
-// registry, other contexts do not inherit from the default one.
+// Level returns the level that is in force for a subject or a context, and whether it was set there rather than inherited.
+// As in Confluent's registry, other contexts do not inherit from the default one.
 func (s *State) Level(subject string) (level Level, own bool) {
 	level = s.configs[subject].level
 	return cmp.Or(level, s.configs[contextOf(subject)].level, s.configs[globalContext].level, Backward), level != ""
 }
 
-// Modes that this registry can set. Others come from a topic of Confluent's registry; then nothing can be changed
-// until one of these is set.
+// Modes that this registry can set. A topic copied from Confluent's registry may contain other modes. Those block all
+// changes until one of these modes is set.
 const (
-	modeReadWrite        = "READWRITE"
-	modeReadOnly         = "READONLY"
-	modeReadOnlyOverride = "READONLY_OVERRIDE" // of a context; it also holds for subjects with a mode of their own, and that of the default context for all
-	modeImport           = "IMPORT"            // clients choose the ids
+	modeReadWrite = "READWRITE"
+	modeReadOnly  = "READONLY"
+	// modeReadOnlyOverride is set on a context and overrides the modes of its subjects. On the default context it applies
+	// to all contexts.
+	modeReadOnlyOverride = "READONLY_OVERRIDE"
+	modeImport           = "IMPORT" // clients choose the ids
 )
 
-// Mode returns the mode that is in force for a subject or a context, and whether it is its own. It is inherited as a
-// level is.
+// Mode returns the mode that is in force for a subject or a context, and whether it was set there. Modes are inherited like
+// levels.
 func (s *State) Mode(subject string) (mode string, own bool) {
 	context := contextOf(subject)
 	for _, above := range [...]string{globalContext, "", context} {
@@ -105,12 +107,12 @@ func (s *State) Mode(subject string) (mode string, own bool) {
 	return cmp.Or(mode, s.modes[context].name, s.modes[globalContext].name, modeReadWrite), mode != ""
 }
 
-// checkWritable returns an error unless the mode allows deletions and other levels.
+// checkWritable returns an error unless the mode allows deletions and changes of the compatibility level.
 func (s *State) checkWritable(subject string) error {
 	return s.checkMode(subject, modeReadWrite, modeImport)
 }
 
-// checkMode returns an error unless one of some modes is in force.
+// checkMode returns an error unless one of the allowed modes is in effect for the subject.
 func (s *State) checkMode(subject string, allowed ...string) error {
 	if mode, _ := s.Mode(subject); !slices.Contains(allowed, mode) {
 		return errorf(codeNotPermitted, "Subject %s is in %s mode, not in %s mode", subject, mode, allowed[0])

@@ -28,8 +28,7 @@ type Log interface {
 	// Append appends a batch as a producer does, and returns when it is replicated. It creates the topic if it does not
 	// exist.
 	Append(ctx context.Context, batch []byte) error
-	// DeleteRetention returns how long records that delete something stay in the topic at least, after compaction has
-	// removed what they delete.
+	// DeleteRetention returns the topic's delete.retention.ms: the minimum time for which compaction keeps tombstones.
 	DeleteRetention() time.Duration
 	// Close releases what the other methods have opened.
 	Close()
@@ -41,10 +40,11 @@ const producerID = 0x53_4348_454d_4153
 
 const (
 	retryPause   = 20 * time.Millisecond
-	patience     = 10 * time.Second // for one request, with all that it waits for
-	leaderChange = 3 * time.Second  // for another leader to serve the partition
+	patience     = 10 * time.Second // time limit of one request, including all waiting
+	leaderChange = 3 * time.Second  // time allowed for a new leader to take over the partition
 	rereadPause  = 10 * time.Second // between two attempts to read a damaged topic
-	minReread    = 10 * time.Minute // without requests, before the topic is read from its beginning, whatever its delete.retention.ms
+	// minimum idle time before the topic is reread from the start, even if delete.retention.ms is shorter
+	minReread = 10 * time.Minute
 )
 
 // Store keeps a State up to date from the topic, and writes to the topic.
@@ -52,30 +52,32 @@ type Store struct {
 	log    Log
 	logger *slog.Logger
 
-	mu     sync.RWMutex // guards state, which only the holder of turn changes
+	mu     sync.RWMutex // guards the field state; a writer must also hold the lock turn
 	state  *State
-	loaded bool // state has been up to date; guarded by mu too
+	loaded bool // the State has been up to date at least once; also guarded by mu
 
-	// Locks that a request can stop waiting for when its time is over. Each holds a value while it is taken. Lock order:
-	// writing, then turn.
-	writing chan struct{} // for change and Log.Append
-	turn    chan struct{} // for the fields below and the other methods of log
+	// These two channels are locks that a request can stop waiting for when its context ends. A channel holds a value while
+	// it is locked. Lock order: writing, then turn.
+	writing chan struct{} // held during Store.change, which calls Log.Append
+	turn    chan struct{} // guards the fields below, and calls of the other Log methods
 
-	begun   atomic.Int64              // number of attempts to read the topic to its end that have begun
+	begun   atomic.Int64              // number of catchUp calls started
 	glanced atomic.Pointer[time.Time] // see trustedFor
 
-	ended    int64 // number of the last attempt that has ended; those that the caller's time has ended do not count
-	outcome  error // of that attempt
-	topic    protocol.UUID
-	loading  *State    // takes the place of state when it is up to date; nil if state is read on
-	next     int64     // offset of the first record that is in neither
-	fresh    time.Time // when the topic was last read to its end, or when the reading from its beginning began
-	behind   time.Time // since when the topic has ended before next; zero if it does not
+	ended   int64 // sequence number of the last completed catchUp; calls cut short by their context do not count
+	outcome error // the result of that call
+	topic   protocol.UUID
+	// a State being rebuilt from the start of the topic, which replaces the field state once it has caught up; otherwise
+	// nil
+	loading  *State
+	next     int64     // offset of the next record to apply
+	fresh    time.Time // when the topic was last read to its end, or when a reread from the start began
+	behind   time.Time // since when the topic's end offset has been below the field next; zero if it is not
 	damaged  time.Time // when a batch was found that cannot be read
 	producer protocol.Producer
-	written  []*write // the writes of the current change, to look for among the batches that any request reads; some may be nil
+	written  []*write // the batches sent by the current change, which applyBatch watches for; entries may be nil
 	buffer   protocol.RecordsBuffer
-	skipped  int // records that made no sense
+	skipped  int // number of invalid records skipped
 }
 
 // write is a batch that was sent to the leader. Whether it was appended is known when the topic has been read further.
@@ -83,7 +85,7 @@ type write struct {
 	producer protocol.Producer
 	batch    []byte
 	content  []byte // of the records
-	isIn     bool   // the topic has it, or another broker's batch with the same content and sequence number
+	isIn     bool   // the topic contains this batch, or another broker's with the same content and sequence number
 }
 
 // NewStore returns a store that reads the topic on the first request.
@@ -158,7 +160,7 @@ func isFinal(err error) bool {
 // much is replicated, or records are lost.
 var errBehind = errors.New("the leader has less than has been read")
 
-// catchUp reads the topic to its end. The caller has the turn.
+// catchUp reads the topic to its end. The caller holds the lock s.turn.
 func (s *Store) catchUp(ctx context.Context) error {
 	number := s.begun.Add(1)
 	err := s.readOn(ctx)
@@ -190,7 +192,7 @@ func (s *Store) readOn(ctx context.Context) error {
 		s.logger.Error("records of the topic of schemas are lost; the schemas in them are gone", "offset", end, "nextOffset", s.next)
 		s.restart(topic, true) // clients may have written records with the lost ids
 	case s.next > 0 && time.Since(s.fresh) > max(s.log.DeleteRetention()/2, minReread):
-		// No request has come for long. Compaction may have removed records that delete what the State has.
+		// The topic has not been read for a long time. Compaction may have removed tombstones that the State has not seen.
 		s.restart(topic, false)
 	}
 	s.behind = time.Time{}
@@ -237,8 +239,8 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// restart lets the topic be read from its beginning. Requests see the old State until the end is reached. For isLost see
-// State.inheritIDs.
+// restart arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached. For
+// isLost see State.inheritIDs.
 func (s *Store) restart(topic protocol.UUID, isLost bool) {
 	next := newState()
 	for _, earlier := range []*State{s.state, s.loading} {
@@ -343,9 +345,9 @@ func appendContent(dst, key, value []byte) []byte {
 //
 // Several brokers may call change at the same time, and each one decides from what it has read. Without protection, two
 // schemas could get the same id. So all brokers write as one idempotent producer, and each uses the sequence number
-// after the last one that it has read. The leader appends only one batch with each number. To the other broker it
-// answers that it already has the batch, or that the number is out of order. That broker reads on, finds the other batch
-// in the place of its own, and decides again.
+// after the last one that it has read. The leader appends only one batch with each number. The broker that loses the race
+// is told that its batch is a duplicate or out of order. It continues reading, finds the other batch in the place of its
+// own, and decides again.
 func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error)) error {
 	if err := take(ctx, s.writing); err != nil {
 		return err
@@ -363,7 +365,7 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 			switch {
 			case isFinal(failed):
 				return failed
-			case failed == nil: // the batch is in the topic, or the leader had one with its number before
+			case failed == nil: // the batch was appended, or the leader treated it as a duplicate of another batch
 				sent.refused++
 				continue
 			case errors.Is(failed, protocol.ErrOutOfOrderSequenceNumber), errors.Is(failed, protocol.ErrInvalidProducerEpoch):
@@ -376,14 +378,14 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 	}
 }
 
-// sent is what change has sent to the leader.
+// sent tracks the batches that one call of Store.change has sent to the leader.
 type sent struct {
-	change, fence *write // the last ones; nil for none
+	change, fence *write // the most recent batch of each kind; nil if none
 	refused       int    // how many batches in a row were not appended, with nothing new in the topic
 	read          int64  // offset up to which the topic was read
 }
 
-// mostRefused is how many batches in a row are not appended before fence is called.
+// mostRefused is how many batches in a row may fail to be appended before Store.fence is used.
 const mostRefused = 3
 
 // begin reads the topic, calls decide with the newest State, and returns the batch to write. It reports that the change is
@@ -394,7 +396,7 @@ func (s *Store) begin(ctx context.Context, decide func(*State) ([]record, error)
 	}
 	defer func() { <-s.turn }()
 	defer func() {
-		// Another request may read the batch before the next call of begin does.
+		// Register the batches now, because another request may read them from the topic before the next call of begin.
 		if s.written = nil; !over {
 			s.written = []*write{sent.change, sent.fence}
 		}
@@ -429,10 +431,11 @@ func (s *Store) decide(decide func(*State) ([]record, error)) ([]record, error) 
 	return decide(s.state)
 }
 
-// fence returns a batch in a new producer epoch, in which the sequence numbers begin at 0. It is needed if the leader does
-// not append the batch with the number after the last one in the topic. The leader then has a batch that is not replicated
-// yet, or remembers a batch that is no longer in the topic. The batch in a new epoch is appended all the same, so it must
-// not change anything: a batch before it, which has not been read, may exclude the change.
+// fence returns a no-op batch with a new producer epoch, in which sequence numbers restart at 0. It is needed when the
+// leader keeps refusing the sequence number that follows the last one in the topic. That happens if the leader has a batch
+// that is not replicated yet, or remembers a batch that is no longer in the topic. A batch with a new epoch is appended
+// regardless of what precedes it. It must therefore not carry the change itself, which might conflict with an earlier batch
+// that this broker has not read.
 func (s *Store) fence(attempt int) (*write, error) {
 	epoch := int(s.producer.Epoch) + 1<<min(attempt-1, 15) // the leader may remember a later epoch
 	return newWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{"NOOP", nil, 0})})

@@ -6,14 +6,15 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Reading and comparing hostile schemas can take some ten megabytes and milliseconds. So only a few requests do it at a
-// time, and client addresses take turns.
+// Parsing and comparing hostile schemas can take tens of megabytes and milliseconds. So only a few requests do it at a
+// time, and client addresses are served in rotation.
 const (
 	maxWorking = 2
-	maxWaiting = 64 // of one address
+	maxWaiting = 64 // waiting requests per client address
 )
 
-// work runs costly functions for one client, when it is the client's turn. The zero value runs them at once.
+// work runs costly functions for one client, each after waiting for one of the maxWorking slots. The zero value runs them
+// at once.
 type work struct {
 	turns *auth.Turns
 	from  auth.Origin

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// A client that has not been used for so long is closed.
+	// idleClient is how long a Kafka client may stay unused before it is closed.
 	idleClient = time.Minute
-	// Callers of one network may have so many clients at a time; see package places.
+	// maxClients limits the Kafka clients that the callers from one network can have at a time; see package places.
 	maxClients = 64
 )
 
-// identity is whose requests a client sends. ACLs and quotas can depend on all of it.
+// identity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
 type identity struct {
 	principal auth.Principal
 	host      netip.Addr
@@ -33,7 +33,7 @@ func identityOf(who *request.Caller) identity {
 	return identity{who.Principal, who.Host, who.Listener}
 }
 
-// clients has a Kafka client for each caller that was there lately.
+// clients holds one Kafka client for each recent caller.
 type clients struct {
 	mu     sync.Mutex
 	of     map[identity]*client
@@ -52,9 +52,9 @@ func (c *clients) init() {
 	c.of, c.places.Most = map[identity]*client{}, maxClients
 }
 
-// options are those of every client of a caller.
+// options returns the options that all Kafka clients of a caller share, followed by the extra ones given.
 func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
-	caller := *who // the request's own ends with it
+	caller := *who // copied, because the client outlives the HTTP request
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(Self), kgo.ClientID("barnabas-rest"), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -63,7 +63,7 @@ func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 	}, more...)
 }
 
-// client returns the Kafka client of the caller, and what ends its use.
+// client returns the caller's Kafka client, and a function to call when the request has finished using it.
 func (c *call) client() (cl *kgo.Client, done func(), err error) {
 	all, id := &c.h.clients, identityOf(c.who)
 	all.mu.Lock()
@@ -74,7 +74,8 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 		if network := auth.NetworkOf(id.host); all.closed || !all.places.Take(network) {
 			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many users at a time")
 		}
-		// The context of a request bounds its records. A delivery timeout would count from their timestamps, and refuse old ones.
+		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
+		// measured from the record's timestamp, and so would reject records with old timestamps.
 		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
 			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 		if err != nil {
@@ -103,7 +104,7 @@ func (c *clients) closeIdle() {
 }
 
 func (c *clients) remove(id identity) {
-	go c.of[id].Close() // which waits for its connections
+	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
 	delete(c.of, id)
 	c.places.Add(auth.NetworkOf(id.host), -1)
 }

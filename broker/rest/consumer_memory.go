@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// Each instance may hold ownMemory bytes of records. For what they hold above that, the instances of one network have
-	// sharedMemory bytes together; see package places.
+	// Each consumer instance may hold ownMemory bytes of records. Anything above that is charged to a pool of sharedMemory
+	// bytes that the instances of one client network share; see package places.
 	ownMemory    = 4 << 20
 	sharedMemory = 256 << 20
 )
@@ -25,13 +25,13 @@ type memory struct {
 	shared places.Places[netip.Addr] // by auth.NetworkOf
 }
 
-// account counts the memory of one Kafka client that has one fetch at a time. The client holds the records of its last
-// fetch, and the instance those of its last poll. A record keeps its whole batch and the fetch response alive, so these are
-// counted.
+// account tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
+// the records of its last fetch, and the instance holds those of its last poll. A record keeps its whole batch and the
+// fetch response alive, so their full size is counted.
 //
-// A compressed batch is left for a later fetch if there is no room for it. The client cannot be made to leave other batches,
-// and records that it has read cannot be dropped without the risk of skipping them. So the instance ends then, and its group
-// goes on at the committed offsets.
+// If there is no room for a compressed batch, it is left for a later fetch. That is not possible for other batches, and
+// dropping records that the client has already read could skip them. In that case the instance is closed instead, and its
+// group resumes at the committed offsets.
 type account struct {
 	all     *memory
 	network netip.Addr
@@ -39,9 +39,9 @@ type account struct {
 
 	// Guarded by all.mu.
 	fetched int // bytes of the last fetch
-	peak    int // of the largest fetch whose records the next poll may return
-	polled  int // of the fetch whose records the instance holds
-	charged int // in all.shared
+	peak    int // size of the largest fetch whose records the next poll may return
+	polled  int // size of the fetch whose records the instance holds
+	charged int // bytes currently charged to all.shared
 	isOver  bool
 	closed  bool
 
@@ -90,7 +90,7 @@ func (a *account) settleLocked() {
 	a.charged = due
 }
 
-// hold notes that the instance has polled records. The next fetch may have come since the poll.
+// hold notes that the instance has polled records. The next fetch may have arrived since the poll.
 func (a *account) hold() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
@@ -106,7 +106,7 @@ func (a *account) release() {
 	a.settleLocked()
 }
 
-// close gives all back, after the client was closed.
+// close releases all of the account's memory. It is called after the client has been closed.
 func (a *account) close() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
@@ -114,7 +114,8 @@ func (a *account) close() {
 	a.settleLocked()
 }
 
-// OnBrokerRead implements [kgo.HookBrokerRead]. It begins the count of a fetch: the client no longer holds the one before.
+// OnBrokerRead implements [kgo.HookBrokerRead]. It restarts the byte count for each new fetch, because the client no longer
+// holds the previous one.
 func (a *account) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
 	if key != kmsg.Fetch.Int16() || err != nil {
 		return
@@ -126,7 +127,7 @@ func (a *account) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ t
 	a.keep(size)
 }
 
-// GetRecords implements [kgo.PoolRecords], to learn how many records a batch has. Nothing is used again.
+// GetRecords implements [kgo.PoolRecords], to learn how many records a batch has. It does not actually reuse memory.
 func (a *account) GetRecords(n int) []kgo.Record {
 	if !a.isPaid {
 		a.keep(n * recordMemory)
@@ -138,8 +139,8 @@ func (a *account) GetRecords(n int) []kgo.Record {
 // PutRecords implements [kgo.PoolRecords].
 func (*account) PutRecords([]kgo.Record) {}
 
-// OnFetchBatchRead implements [kgo.HookFetchBatchRead]. It drops the headers, which this API does not return. Two bytes of a
-// batch can be a header.
+// OnFetchBatchRead implements [kgo.HookFetchBatchRead]. It drops the headers, which this API does not return. They can use
+// a lot of memory, because an encoded header can be as small as two bytes.
 func (a *account) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
 	for i := range a.records {
 		a.records[i].Headers = nil

@@ -68,7 +68,8 @@ func (c *call) seekTo(list func(*kadm.Client, context.Context, ...string) (kadm.
 	})
 }
 
-// move has the instance go on at other offsets.
+// move seeks the instance to the offsets that the given function returns, and drops the pending records of those
+// partitions.
 func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) {
 	return with(c, func(i *instance) (any, error) {
 		if i.client == nil {
@@ -89,8 +90,8 @@ func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) 
 	})
 }
 
-// setOffsets has the client go on at other offsets. The library's SetOffsets skips, without an error, partitions in which the
-// client has no position yet.
+// setOffsets makes the client continue at the given offsets. The library's SetOffsets skips, without an error, partitions
+// in which the client has no position yet.
 func (i *instance) setOffsets(to kadm.Offsets) error {
 	inGroup := i.client.CommittedOffsets() // has all partitions with a position
 	for _, o := range to.Sorted() {
@@ -109,7 +110,8 @@ func (i *instance) setOffsets(to kadm.Offsets) error {
 	return nil
 }
 
-// commit commits the offsets that the request names as processed, or without any all that the instance has returned.
+// commit commits the offsets listed in the request, each of which names the last record processed. If the request lists
+// none, it commits everything that the instance has returned.
 func (c *call) commit() (any, error) {
 	var req struct {
 		Offsets []offsetV2 `json:"offsets"`

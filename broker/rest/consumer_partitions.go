@@ -65,7 +65,8 @@ func (c *call) unsubscribe() (any, error) {
 	})
 }
 
-// assign has the instance read some partitions, without the group's distribution. It goes on where the group has committed.
+// assign assigns partitions to the instance manually, without a group rebalance. Reading starts at the group's committed
+// offsets, where there are any.
 func (c *call) assign() (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`

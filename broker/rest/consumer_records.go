@@ -25,8 +25,9 @@ type recordV2 struct {
 	Offset    int64           `json:"offset"`
 }
 
-// records returns what has come, or an empty list when the time for it is over. With auto.commit.enable the offsets of what the client has got are
-// committed later; records of an answer that was not sent whole come again.
+// records returns the records that have arrived, or an empty list if none arrive before the timeout. With
+// auto.commit.enable, offsets are committed only after the records have been sent to the HTTP client. If a response cannot
+// be sent completely, the next request returns its records again.
 func (c *call) records() (any, error) {
 	wanted, err := formatOf(c.acceptedFormat())
 	if err != nil {
@@ -114,7 +115,7 @@ func (i *instance) answer(c *call, most int) (any, error) {
 		value, err := i.format.encode(r.Value, schemas)
 		if err = cmp.Or(keyErr, err); err != nil {
 			if len(out) > 0 {
-				break // the next request is told
+				break // return the records so far; the next request reports the error
 			}
 			return nil, unreadable(r, public(err))
 		}
@@ -124,7 +125,7 @@ func (i *instance) answer(c *call, most int) (any, error) {
 		out = append(out, recordV2{r.Topic, key, value, r.Partition, r.Offset})
 	}
 	if err := c.Context().Err(); err != nil {
-		return nil, err // the client may be gone, and a write would not tell; the records stay
+		return nil, err // the client may be gone, which a write would not detect; keep the records
 	}
 	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", i.format))
 	e := json.NewEncoder(c.w)
@@ -145,12 +146,12 @@ func (i *instance) answer(c *call, most int) (any, error) {
 	case len(i.assigned) == 0:
 		i.client.MarkCommitRecords(sent...)
 	default:
-		kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, i.consumed) // what fails is committed with the next records
+		kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, i.consumed) // if this fails, the next commit covers these offsets
 	}
 	return answered, nil
 }
 
-// unreadable returns the answer for a record that cannot be converted. The instance stays before it.
+// unreadable returns the error for a record that cannot be converted. The instance does not advance past the record.
 func unreadable(r *kgo.Record, e *Error) error {
 	if e.Code/100 != http.StatusUnprocessableEntity {
 		return e // rights are missing, or the registry does not answer

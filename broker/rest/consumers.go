@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// An instance that no request has used for so long ends.
+	// idleInstance is how long a consumer instance may stay unused before it is closed.
 	idleInstance = 5 * time.Minute
-	// Callers of one network may have so many instances at a time; see package places.
+	// maxInstances limits the instances that the callers from one network can have at a time; see package places.
 	maxInstances = 64
-	// An instance fetches so many bytes at a time, or one larger batch.
+	// fetchBytes is the size limit of one fetch. A single larger batch is still fetched.
 	fetchBytes = 1 << 20
-	// An instance needs no right, so what it keeps of requests is bounded.
+	// Creating an instance requires no permission, so the request data that it stores must be limited.
 	maxNameBytes  = 1000
 	maxTopics     = 1000
 	maxPartitions = 10_000
@@ -45,7 +45,8 @@ type consumers struct {
 	memory memory
 }
 
-// instanceKey has the principal, so that a user can neither take nor find the names of another one.
+// instanceKey identifies an instance. It includes the principal, so that a user can neither occupy nor discover another
+// user's instance names.
 type instanceKey struct {
 	principal   auth.Principal
 	group, name string
@@ -64,12 +65,12 @@ type instance struct {
 	mu       sync.Mutex  // held during a request
 	client   *kgo.Client // nil without a subscription or an assignment
 	account  *account    // of client
-	host     netip.Addr  // whose rights client has
+	host     netip.Addr  // the address whose ACLs apply to the Kafka client
 	topics   []string    // subscribed
-	pattern  string      // likewise
+	pattern  string      // the subscribed topic pattern
 	assigned []topicPartition
 	pending  []*kgo.Record // fetched, and not returned yet
-	consumed kadm.Offsets  // after what was returned
+	consumed kadm.Offsets  // for each partition, the offset after the last record returned
 	ended    bool
 }
 
@@ -78,7 +79,7 @@ func (c *consumers) init() {
 	c.memory.shared.Most = sharedMemory
 }
 
-// loose is a setting that clients write as a string, a number or a truth value.
+// loose is a setting that clients write as a string, a number or a boolean.
 type loose string
 
 // UnmarshalJSON implements [json.Unmarshaler].
@@ -94,7 +95,7 @@ func (c *call) createConsumer() (any, error) {
 		Reset      string `json:"auto.offset.reset"`
 		AutoCommit loose  `json:"auto.commit.enable"`
 		PollTime   loose  `json:"consumer.request.timeout.ms"`
-		MinBytes   loose  `json:"fetch.min.bytes"` // accepted, and 1
+		MinBytes   loose  `json:"fetch.min.bytes"` // accepted but ignored; the value is always 1
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
@@ -209,7 +210,7 @@ func (i *instance) stop() {
 	}
 	if i.autoCommit && len(i.topics) > 0 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		i.client.CommitMarkedOffsets(ctx) // what fails is read again
+		i.client.CommitMarkedOffsets(ctx) // if this fails, the records are delivered again
 		cancel()
 	}
 	i.client.Close()
@@ -239,8 +240,9 @@ func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) 
 	return f(i)
 }
 
-// checkHost returns an error if the instance's client has the rights of another address than the caller's, and the caller
-// may not read a resource. ACLs can name addresses. The caller holds i.mu.
+// checkHost returns an error if the instance's Kafka client was created for a different address than the caller's, and the
+// caller may not read the resource from its own address. ACLs can name addresses, so the Kafka client may have rights that
+// the caller lacks. The caller holds i.mu.
 func (i *instance) checkHost(c *call, resource acl.Resource) error {
 	if i.client == nil || i.host == c.who.Host || c.who.May(acl.Read, resource) {
 		return nil

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// A compressed batch is read if it takes at most batchMemory bytes, and those before it in its fetch less than fetchMemory.
+	// A compressed batch is read only if it needs at most batchMemory bytes when decompressed, and the earlier batches of
+	// the same fetch needed less than fetchMemory in total.
 	batchMemory = 32 << 20
 	fetchMemory = 4 << 20
-	// About so many bytes the Kafka client needs for a record and for a header, however short they are.
+	// Approximate memory that the Kafka client needs for each record and for each header, in addition to their contents.
 	recordMemory = 200
 	headerMemory = 40
 )
@@ -48,7 +49,7 @@ func (a *account) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte
 	case isCut || !a.take(int(memory)):
 		return nil, errNoMemory
 	}
-	a.keep(0) // for the peak
+	a.keep(0) // only updates a.peak
 	a.isPaid = true
 	return records, nil
 }

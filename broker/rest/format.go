@@ -46,8 +46,8 @@ func formatOf(contentType string) (format, error) {
 
 func isNull(text json.RawMessage) bool { return len(text) == 0 || string(text) == "null" }
 
-// decode returns the bytes of a key or value, in a format without schemas. text is valid JSON, which decode may change. null
-// is none.
+// decode returns the bytes of a key or value, in a format without schemas. text is valid JSON, which decode may change.
+// JSON null yields nil.
 func (f format) decode(text json.RawMessage) ([]byte, error) {
 	has := func(c byte) bool { return bytes.IndexByte(text, c) >= 0 }
 	switch {

@@ -22,19 +22,21 @@ import (
 )
 
 const (
-	// patience is how long the brokers may take for a request.
+	// patience is the time limit for the brokers to serve one HTTP request.
 	patience = 25 * time.Second
 	// maxBodyBytes bounds a request. The server bounds how many requests a network has at a time.
 	maxBodyBytes = 8 << 20
-	// maxListBytes bounds a request without records. Its lists take far more memory than their text.
+	// maxListBytes limits the body of a request without records. Its lists take far more memory when decoded than as text.
 	maxListBytes = 1 << 20
 )
 
 // Options of a Handler. All are required.
 type Options struct {
-	// Dial connects to the broker at an address that clients are told, or to this one for [Self]. Requests on the connection are the caller's.
+	// Dial connects to the broker at an advertised address, or to this broker if the address is [Self]. Requests on the
+	// connection have the caller's rights.
 	Dial func(ctx context.Context, who *request.Caller, address string) (net.Conn, error)
-	// Address returns the host under which clients reach an HTTP listener of this broker, "" if it is not known. Consumers have to come back to it.
+	// Address returns the host under which clients reach an HTTP listener of this broker, "" if it is not known. A consumer
+	// must send all its requests to this same broker.
 	Address func(listener string) string
 	// Registry returns a client of the schema registry with the rights of a caller.
 	Registry func(who *request.Caller) (*sr.Client, error)
@@ -139,10 +141,10 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*cal
 	respond(w, r, body, public(err))
 }
 
-// answered is what a handler returns that has written its answer itself.
+// answered is returned by a handler that has already written its response.
 var answered any = &struct{ int }{}
 
-// noContent is the answer to what succeeds without a result.
+// noContent is returned by a handler that succeeds without a result (status 204).
 type noContent struct{}
 
 // Error is a response that refuses a request, with an error code of Confluent's API. In a code of five digits, the first three are the HTTP status.

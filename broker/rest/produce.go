@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/serde"
 )
 
-// written is what became of a record.
+// written is the result of producing one record.
 type written struct {
 	Partition *int32  `json:"partition"`
 	Offset    *int64  `json:"offset"`
@@ -40,7 +40,7 @@ func (c *call) produce() (any, error) {
 		}
 	}
 	body := bodies.Get().(*bytes.Buffer)
-	defer releaseBody(body) // the client is done with a record when it has called the promise
+	defer releaseBody(body) // safe: by then the Kafka client has called every record's promise and no longer uses the body
 	req, err := c.readProduceRequest(body)
 	if err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func (c *call) produce() (any, error) {
 		return nil, err
 	}
 	defer done()
-	// The client keeps every name that it has produced to, and asks for all of them again and again. So it gets only those
-	// of topics that exist.
+	// The Kafka client remembers every topic that it has produced to, and keeps requesting metadata for all of them. So
+	// check that the topic exists before passing it to the client.
 	if highest >= 0 || !c.awaitTopic() {
 		t, err := c.topicDetail(client)
 		if err != nil {
@@ -105,7 +105,7 @@ func (c *call) produce() (any, error) {
 	}
 	waiting.Wait()
 	if first := results[0]; first.Code != nil && (*first.Code == codeTopicNotFound || *first.Code == codeForbidden) {
-		return nil, errorf(*first.Code, "%s", *first.Error) // which holds for all
+		return nil, errorf(*first.Code, "%s", *first.Error) // these errors apply to all records
 	}
 	return struct {
 		KeySchema   *int      `json:"key_schema_id"`
@@ -117,8 +117,8 @@ func (c *call) produce() (any, error) {
 // newTopicWait is how long this broker may take to learn of a topic that was created by way of another one.
 const newTopicWait = 500 * time.Millisecond
 
-// awaitTopic reports whether the caller may describe the topic of the path, and this broker knows it within newTopicWait.
-// It reports false at once when the client has left.
+// awaitTopic waits up to newTopicWait for the topic in the URL to appear in this broker's metadata, and reports whether it
+// did. It reports false at once if the caller may not describe the topic or has disconnected.
 func (c *call) awaitTopic() bool {
 	name := c.PathValue("topic")
 	if !c.who.Sees(acl.Describe, acl.Topic(name)) {
@@ -142,7 +142,7 @@ type part struct {
 	format  format
 	schemas *schemas     // nil for a format without schemas
 	codec   *serde.Codec // nil if the request names no schema
-	missing error        // for what is not null then
+	missing error        // the error for a non-null key or value if the request names no schema
 }
 
 // partsOf gets the schemas of a request. It registers those that are given as texts.
@@ -204,7 +204,7 @@ type recordV3 struct {
 	Timestamp *time.Time `json:"timestamp"`
 }
 
-// maxHeaders bounds the headers of a record. An empty one has three bytes in the request, and takes about eighty.
+// maxHeaders bounds the headers of a record. An empty header is three bytes in the request, but about eighty in memory.
 const maxHeaders = 1000
 
 type headersV3 []headerV3
@@ -233,7 +233,8 @@ type dataV3 struct {
 	schemaChoice
 }
 
-// decode returns the bytes of a key or a value, and what the result says of it. subject is the topic's.
+// decode returns the bytes of a key or a value, and its description for the response. The argument subject is the topic's
+// default subject.
 func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err error) {
 	if d == nil {
 		return nil, nil, nil
@@ -263,8 +264,8 @@ func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err er
 	return b, &sizeV3{Type: d.Type, Size: len(b)}, nil
 }
 
-// withSchema is decode for data that may have a schema. Without a type and a schema it has the latest one of the subject, or is
-// plain JSON if there is no such subject.
+// withSchema implements decode for data that may have a schema. If the record names neither a type nor a schema, the
+// subject's latest schema is used, or plain JSON if the subject does not exist.
 func (d *dataV3) withSchema(s *schemas, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
 	if d.Strategy != "" && d.Strategy != "TOPIC_NAME" {
 		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy is TOPIC_NAME; name other subjects with the field subject")
@@ -343,7 +344,7 @@ func (c *call) produceV3() (any, error) {
 		}
 	}()
 	stream := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxBodyBytes))
-	stream.DisallowUnknownFields() // or data in a wrong place would be written as null
+	stream.DisallowUnknownFields() // otherwise a misplaced field would be ignored and null would be written
 	for n := 1; ; n++ {
 		var in recordV3
 		err := stream.Decode(&in)
@@ -376,7 +377,7 @@ func (c *call) produceV3() (any, error) {
 	return answered, nil
 }
 
-// record returns the record for the topic of a result, and notes its key and its value there.
+// record builds the Kafka record for out.Topic, and stores the descriptions of its key and value in out.
 func (in *recordV3) record(s *schemas, partitions int, out *writtenV3) (*kgo.Record, error) {
 	r := &kgo.Record{Topic: out.Topic, Partition: -1}
 	var err error

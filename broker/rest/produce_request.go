@@ -12,7 +12,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxRecords bounds the records of a request of v2. An empty one has three bytes in the request, and takes some hundred.
+// maxRecords bounds the records of a request of v2. An empty record is three bytes in the request, but a few hundred in
+// memory.
 const maxRecords = 50_000
 
 // produceRequest is a request of v2.
@@ -142,7 +143,7 @@ func (r requestReader) records(list *[]recordToWrite) error {
 				err = r.into(&record.partition)
 			case "timestamp":
 				err = r.into(&record.timestamp)
-			default: // such as headers, which must not get lost
+			default: // reject unknown fields, such as headers, instead of silently dropping them
 				err = errorf(codeUnprocessable, "Record %d: v2 has no field %.100q", len(*list), name)
 			}
 			return err

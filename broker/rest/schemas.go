@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// One key or value with a schema can take some ten megabytes and milliseconds to convert. So only a few are converted at
-	// a time, and client addresses take turns.
+	// Converting one key or value with a schema can take tens of megabytes and milliseconds. So only a few conversions run
+	// at a time, and client addresses are served in rotation.
 	maxConverting = 4
-	maxWaiting    = 64 // of one address; more than it can have requests
+	maxWaiting    = 64 // per address; higher than the number of requests that one address can have in progress
 
 	// maxConvertedBytes bounds the keys and values of one request after their conversion: defaults can make them longer.
 	maxConvertedBytes = 2 * maxBodyBytes
-	// maxChoices bounds the schemas that one request keeps.
+	// maxChoices limits the number of schemas that one request caches.
 	maxChoices = 4
 )
 
@@ -61,7 +61,7 @@ func (c *call) schemas() (*schemas, error) {
 	return &schemas{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosen{}}, nil
 }
 
-// codec returns the codec of a schema. The choice has a subject.
+// codec returns the codec of a schema. choice.Subject must be set.
 func (s *schemas) codec(choice schemaChoice) (*serde.Codec, error) {
 	found, ok := s.chosen[choice]
 	if !ok {
@@ -100,7 +100,7 @@ func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
 	return codec, err
 }
 
-// public returns an error of the registry with a code of this API.
+// public converts an error from the schema registry to an error with a code of this API.
 func (s *schemas) public(err error) error {
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
 	_, isOwn := errors.AsType[*Error](err)
@@ -121,7 +121,7 @@ func (s *schemas) public(err error) error {
 	return errorf(codeInvalidSchema, "%s", refusal.Message)
 }
 
-// convert calls f when it is the caller's turn.
+// convert waits for a conversion slot (see maxConverting) and then calls f.
 func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 	turns := s.c.h.converting
 	if !turns.Take(auth.Origin{Listener: s.c.who.Listener, Address: s.c.who.Host}) {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// asking calls f with an administrative client of the caller.
+// asking calls f with an admin client that has the caller's rights.
 func asking[T any](c *call, f func(context.Context, *kadm.Client) (T, error)) (answer T, err error) {
 	client, done, err := c.client()
 	if err != nil {
@@ -23,7 +23,7 @@ func asking[T any](c *call, f func(context.Context, *kadm.Client) (T, error)) (a
 // topicDetail returns the topic that the path names.
 func (c *call) topicDetail(client *kgo.Client) (kadm.TopicDetail, error) {
 	name := c.PathValue("topic")
-	ctx := kadm.WithAuthorizedOps(c.Context()) // asks the broker: what the client remembers may be from before the topic was created
+	ctx := kadm.WithAuthorizedOps(c.Context()) // bypasses the client's metadata cache, which may predate the topic's creation
 	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, name)
 	if err == nil {
 		err = topics[name].Err
@@ -160,7 +160,7 @@ func (c *call) partitionOffsets() (any, error) {
 	})
 }
 
-// Resources of v3 tell where they are.
+// metadataV3 holds the URL and name that every v3 resource includes about itself.
 
 type metadataV3 struct {
 	Self string  `json:"self"`

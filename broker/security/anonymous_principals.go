@@ -111,8 +111,8 @@ func readAnonymousPrincipals(c *config.Config, l config.Listener) (a anonymousPr
 	return a, nil
 }
 
-// principalChanges returns the rules of barnabas.su.enable. The function that it returns reports why a client may not
-// change from one principal to another by a second authentication on the same connection; nil if it may.
+// principalChanges returns the check for barnabas.su.enable, which lets a client change its principal by authenticating
+// again on the same connection. The returned function yields an error if the change is not allowed.
 func principalChanges(superUsers string) (func(from, to *auth.Identity) error, error) {
 	users, err := acl.ParseSuperUsers(superUsers)
 	if err != nil {

@@ -48,8 +48,8 @@ func (b *Bearer) Check(peer auth.Peer, token string) (*auth.Identity, error) {
 	return step.Done, nil
 }
 
-// Transport returns the transport for requests to the issuer, which trusts the authorities that the mechanism trusts now;
-// nil for those of the system.
+// Transport returns the HTTP transport for requests to the token issuer. It trusts the certificate authorities currently
+// configured for the mechanism. It is nil if the system's authorities are used.
 func (b *Bearer) Transport() (http.RoundTripper, error) {
 	c := b.listener.manager.config.Load()
 	file, err := c.JAASFile(auth.ReadFile)

@@ -127,6 +127,6 @@ var tlsKeys = []string{"ssl.keystore.type", "ssl.keystore.location", "ssl.keysto
 	"ssl.keystore.certificate.chain", "ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
 	"ssl.client.auth", "ssl.protocol", "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.allow.dn.changes", "ssl.allow.san.changes"}
 
-// bearerKeys are the sasl.oauthbearer.* keys that a mechanism is made of.
+// bearerKeys are the sasl.oauthbearer.* keys that the OAUTHBEARER mechanism depends on.
 var bearerKeys = []string{"jwks.endpoint.url", "jwks.endpoint.refresh.ms", "jwks.endpoint.retry.backoff.ms", "jwks.endpoint.retry.backoff.max.ms",
 	"expected.issuer", "expected.audience", "allow.unverified.issuer", "allow.unverified.audience", "scope.claim.name", "sub.claim.name", "clock.skew.seconds"}

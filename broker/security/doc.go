@@ -3,6 +3,6 @@
 // do not authenticate.
 //
 // A [Manager] makes one [Listener] for each configured listener and follows the changes of
-// settings and metadata. The socket server asks the Listener about each connection. All
+// settings and metadata. The socket server consults the Listener to authenticate each connection. All
 // methods of both may be called by any goroutine.
 package security

@@ -29,7 +29,7 @@ type liveMechanism struct {
 // Name is the mechanism's name.
 func (m *liveMechanism) Name() string { return m.name }
 
-// MaxTokenBytes bounds a token.
+// MaxTokenBytes returns the maximum size of a SASL message.
 func (m *liveMechanism) MaxTokenBytes() int { return (*m.current.Load()).MaxTokenBytes() }
 
 // Start begins an exchange.

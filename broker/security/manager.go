@@ -75,7 +75,7 @@ func New(opts Options) *Manager {
 // Tokens returns the delegation tokens.
 func (m *Manager) Tokens() *Tokens { return m.tokens }
 
-// Start watches the TLS files of the listeners, and removes expired delegation tokens.
+// Start starts background goroutines that watch the listeners' TLS files and remove expired delegation tokens.
 func (m *Manager) Start() {
 	for _, l := range m.listeners {
 		if l.files != nil {
@@ -94,7 +94,7 @@ func (m *Manager) Close() {
 	m.wg.Wait()
 }
 
-// Apply follows the SCRAM credentials and delegation tokens of the metadata. It returns the ids of the tokens that have
+// Apply processes metadata changes to SCRAM credentials and delegation tokens. It returns the ids of the tokens that have
 // been removed. The caller closes the connections that were authenticated by them.
 func (m *Manager) Apply(d *metadata.Delta, image *metadata.Image) (removedTokens map[string]bool) {
 	if len(d.ScramCredentials) > 0 {

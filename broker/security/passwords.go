@@ -39,8 +39,8 @@ func (l *Listener) Passwords() *Passwords {
 var errTooManyLogins = errors.New("too many logins from this address wait to be checked")
 
 // Check returns the user that the name and the password belong to. If no mechanism accepts them, err has the reason of
-// each one, for the log. temporary reports that a mechanism could not check the password now, so that another attempt
-// may succeed.
+// each one, for the log. The result temporary means that a mechanism could not check the password now, so that another
+// attempt may succeed.
 func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (who *auth.Identity, temporary bool, err error) {
 	var reasons []error
 	for _, m := range p.mechanisms {

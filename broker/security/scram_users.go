@@ -76,7 +76,7 @@ func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 const scramUsersTimeout = time.Minute
 
 // ensureScramUser creates one credential unless it exists. It tries again if the store has no controller at the moment
-// or does not answer in time. Before each attempt it looks whether an earlier one has taken effect after all.
+// or does not answer in time. Before each attempt it checks whether an earlier one has taken effect after all.
 func (m *Manager) ensureScramUser(ctx context.Context, u auth.ScramUser) error {
 	mechanism := metadata.ScramMechanism(u.Hash)
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {

@@ -69,7 +69,7 @@ type clientInstance struct {
 // connectionState counts the pushes of one connection. Guarded by Manager.mu.
 type connectionState struct {
 	instance protocol.UUID // the last one seen on the connection
-	pushes   int           // pushes in the interval that started at the field since
+	pushes   int           // number of pushes in the current interval
 	since    time.Time
 }
 
@@ -163,9 +163,9 @@ type Subscription struct {
 	Interval         time.Duration
 }
 
-// Subscription answers GetTelemetrySubscriptions. A zero id is replaced by a new one. A
-// client that asks again before its interval is over is refused, unless its last push was
-// refused for a reason that makes clients ask at once.
+// Subscription answers GetTelemetrySubscriptions. A zero id is replaced by a new one. A client that repeats the request
+// before its push interval is over is refused, unless its last push failed with an error that makes clients request the
+// subscription again immediately.
 func (m *Manager) Subscription(id protocol.UUID, client Client) (Subscription, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -34,7 +34,7 @@ func openReceiver(value string, logger *slog.Logger) (receiver, error) {
 }
 
 // fileReceiver appends each payload to a file, after its length as a varint: the stream
-// form of Protocol Buffers' own libraries (parseDelimitedFrom and kin).
+// form of Protocol Buffers' own libraries (such as parseDelimitedFrom).
 type fileReceiver struct {
 	file   regularFile
 	size   int64 // where the last complete message ends

@@ -19,7 +19,7 @@ const (
 	MaxPartitions = 200
 )
 
-// Question selects the parts of an Answer to return. The comment on a field names the fields of Answer that it requests.
+// Question selects the parts of an Answer to return. The comment on each field names the Answer fields that it selects.
 // Questions and answers are sent between brokers as JSON.
 type Question struct {
 	Broker   bool     `json:",omitempty"` // Version and Listeners
@@ -44,7 +44,7 @@ type Answer struct {
 
 	Interval   time.Duration // between two values of a curve
 	Curves     map[Figure]Curve
-	Partitions []PartitionLag   // without those that have had no lag
+	Partitions []PartitionLag   // omits partitions that have had no lag
 	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
 	Incomplete bool             // the history had no room for some series, so a missing one may not be zero
 }
@@ -71,7 +71,7 @@ type PartitionLag struct {
 
 var errQuestion = protocol.Errorf(protocol.ErrInvalidRequest, "the question cannot be read")
 
-// Answer answers a Question of a caller.
+// Answer decodes a JSON-encoded [Question] and returns the JSON-encoded [Answer], limited to what the caller may see.
 func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) {
 	var q Question
 	if len(question) > maxQuestionBytes || json.Unmarshal(question, &q) != nil {
@@ -123,7 +123,7 @@ func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
 	}
 }
 
-// rights reports whether the person that asks may do something.
+// rights reports whether the requesting user may perform an operation on a resource.
 type rights func(acl.Operation, acl.Resource) bool
 
 func (may rights) show(k key) bool {
@@ -178,7 +178,7 @@ func (h *history) answer(a *Answer, q *Question, may rights) {
 	}
 }
 
-// partitionsLocked returns the lag of a group in the partitions that have the most now.
+// partitionsLocked returns a group's lag curves for up to MaxPartitions partitions, those with the highest current lag.
 func (h *history) partitionsLocked(group string, may rights) (all []PartitionLag) {
 	var keys []key
 	for k := range h.series {

@@ -5,11 +5,11 @@
 // Every broker has a [Recorder]. The console of any broker sends it a [Question] in the name of a person, and gets an
 // [Answer] that has only what this person may see at that moment:
 //
-//	a topic and its figures  Describe on the topic
+//	a topic and its metrics  Describe on the topic
 //	lag in a partition       Describe on the group and on the topic
 //	a refusal                Describe on the cluster and on the resource that was refused
 //	everything else          Describe on the cluster
 //
-// A sum has only the parts that the person may see. All memory is bounded; see [MaxBytes]. Any number of goroutines may use
-// a Recorder.
+// A total includes only the parts that the user may see. All memory is bounded; see [MaxBytes]. Any number of goroutines
+// may use a Recorder.
 package recorder

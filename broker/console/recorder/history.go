@@ -8,10 +8,11 @@ import (
 )
 
 const (
-	// Samples is the length of the history.
+	// Samples is the number of samples that the history keeps of each metric.
 	Samples = 180
 
-	// The history has at most twice these numbers of series; see package places.
+	// Limits on the number of time series for group lag and for topics. A reserve of the same size lets the total reach
+	// twice these numbers; see package places.
 	lagSeries   = 6000
 	topicSeries = 3000
 
@@ -22,7 +23,7 @@ const (
 // Figure is a metric that has a value in each sample.
 type Figure uint8
 
-// The figures. Rates are per minute, so that slow topics do not round to zero.
+// The metrics that are recorded. Rates are per minute, so that those of slow topics do not round to zero.
 const (
 	BytesIn         Figure = iota // per minute, of a topic
 	BytesOut                      // likewise
@@ -37,7 +38,7 @@ const (
 // series that the history had no room for.
 type key struct {
 	figure       Figure
-	partition    int32 // of Lag
+	partition    int32 // set only if figure is Lag
 	group, topic string
 }
 
@@ -50,7 +51,7 @@ type reading struct {
 // series is a ring of values. Sample n is at n % Samples.
 type series struct {
 	values [Samples]small
-	used   int // the last sample with a value above zero
+	used   int // number of the last sample whose value was above zero
 }
 
 // small is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
@@ -65,8 +66,8 @@ func smallOf(n int64) small {
 
 func (s small) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
 
-// history has the last samples. A series exists only while one of its values is above zero, so topics without traffic and
-// groups without lag cost nothing.
+// history holds the most recent samples of every series. A series exists only while one of its values is above zero, so
+// topics without traffic and groups without lag cost nothing.
 type history struct {
 	mu     sync.RWMutex
 	series map[key]*series
@@ -90,7 +91,7 @@ func (h *history) placesOf(k key) (*places.Places[string], string) {
 	return &h.topics, k.topic
 }
 
-// add adds a sample. Series that it does not name have the value zero.
+// add adds a sample to the history. A series without a reading in the sample gets the value zero.
 func (h *history) add(sample []reading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -135,7 +136,7 @@ func (h *history) putLocked(r reading) bool {
 	return true
 }
 
-// Curve is the values of a figure in the last samples, the newest first.
+// Curve holds the most recent samples of one metric, newest first.
 type Curve []int64
 
 // curveLocked returns a curve of zeros as long as the history.

@@ -20,8 +20,8 @@ type Options struct {
 	Version  string        // of this program
 	Interval time.Duration // between two samples
 	Logs     *log.Manager
-	// Lags calls its callback for every committed offset of the groups that this broker coordinates. lag is negative if it
-	// is not known.
+	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
+	// if it is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
 	// Listeners returns the state of the broker's listeners.
 	Listeners func() []Listener
@@ -45,11 +45,11 @@ func New(o Options) *Recorder {
 	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
 }
 
-// Begin turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first
-// question calls it, so a cluster without a console does no sampling.
+// Begin turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first call
+// of Answer does, so a cluster without a console does no sampling.
 func (r *Recorder) Begin() { r.begin.Do(func() { close(r.wanted) }) }
 
-// Start starts the goroutine that takes samples. The broker must serve by then.
+// Start starts the goroutine that takes samples. The broker must already be serving requests.
 func (r *Recorder) Start(ctx context.Context) {
 	ctx, r.stop = context.WithCancel(ctx)
 	r.done.Go(func() {
@@ -87,7 +87,7 @@ func (r *Recorder) run(ctx context.Context) (err error) {
 	}
 }
 
-// counters are BytesIn, BytesOut and RecordsIn of a topic since its first replica came to this broker.
+// counters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.
 type counters [RecordsIn + 1]int64
 
 // traffic returns the counters of the topics that have had traffic.
@@ -102,7 +102,7 @@ func (r *Recorder) traffic() map[string]counters {
 	return all
 }
 
-// rates returns by how much counters have grown per minute.
+// rates returns the growth per minute of each counter between two snapshots of the counters.
 func rates(before, now map[string]counters, passed time.Duration) (sample []reading) {
 	for topic, c := range now {
 		for f, n := range c {
@@ -118,7 +118,7 @@ func rates(before, now map[string]counters, passed time.Duration) (sample []read
 	return sample
 }
 
-// appendState appends the figures that are not rates.
+// appendState appends the readings that are not rates: under-replicated partitions, lag and disk usage.
 func (r *Recorder) appendState(sample []reading) []reading {
 	image := r.opts.Context.Image()
 	for t := range image.Topics() {

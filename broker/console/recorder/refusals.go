@@ -46,7 +46,7 @@ type refused struct {
 	resource  acl.Resource
 }
 
-// client is the unit by which the room for refusals is shared: a principal on a network.
+// client is a principal on a network. The limited space for refusals is divided among clients.
 type client struct {
 	principal auth.Principal
 	network   netip.Addr

@@ -19,7 +19,7 @@ type Census struct {
 	Brokers            map[int32]*Load
 }
 
-// Tally counts partitions with the same trouble, and keeps the first.
+// Tally counts the partitions that have one kind of problem, and remembers the first as an example.
 type Tally struct {
 	Count int
 	First protocol.TopicPartition
@@ -78,7 +78,7 @@ const MaxFound = 101
 
 // Search selects topics that a person may describe, in the order of their names.
 type Search struct {
-	From     string // the first name that may be found
+	From     string // names that sort before From are skipped
 	Part     string // substring of the name, case-insensitive
 	Trouble  bool   // only topics with a partition that is leaderless or behind, internal or not
 	Internal bool   // only internal topics instead of only ordinary ones; ignored with Trouble

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of a document. The largest schemas that code generators make have some thousand values.
+// Bounds of a document. The largest schemas that code generators make have a few thousand values.
 const (
 	MaxTextBytes = 512 << 10 // so that it fits into a record of the default max.message.bytes
 	MaxDepth     = 200       // nesting depth of JSON values

@@ -56,7 +56,8 @@ type reader struct {
 // read validates and parses r.text. data must hold the same bytes.
 func (r *reader) read(data []byte) (Value, error) {
 	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) {
-		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF) // says what is wrong
+		// Unmarshal provides a descriptive error
+		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF)
 	}
 	return r.value(0)
 }

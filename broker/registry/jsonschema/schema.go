@@ -71,7 +71,7 @@ type node struct {
 	more   *conditions                // the keywords in others, parsed for a Validator; nil if there are none, and in a Schema
 }
 
-// Keywords in others.
+// otherKeywords are the keywords that are stored in node.others.
 var otherKeywords = []string{"if", "then", "else", "contains", "minContains", "maxContains", "dependencies", "dependentRequired", "dependentSchemas",
 	"unevaluatedItems", "unevaluatedProperties"}
 

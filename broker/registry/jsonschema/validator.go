@@ -36,7 +36,7 @@ type Validator struct {
 	fatal    error // ends the validation, even if other alternatives could still match
 }
 
-// conditions are the keywords that comparisons do not look into.
+// conditions holds the keywords that a Validator checks but that schema comparison treats as opaque.
 type conditions struct {
 	when, then, otherwise    *node
 	contains                 *node

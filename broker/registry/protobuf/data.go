@@ -265,7 +265,7 @@ func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value
 			}
 		}
 		if err := w.spend(1, 1); err != nil || size < 0 {
-			return err // a malformed rest is left for the library to reject
+			return err // if the remaining bytes are malformed, the library rejects them later
 		}
 		value = value[min(size, len(value)):]
 	}

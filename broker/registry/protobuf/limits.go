@@ -15,8 +15,8 @@ const (
 	maxTokens = 12_000
 	// descriptorBytes is how many bytes of a FileDescriptorProto count as a token.
 	descriptorBytes = 6
-	// maxFullNames limits the total length of all fully qualified names. Each field and each enum value gets one, which
-	// includes the names of the enclosing messages, so the total can be much longer than the schema.
+	// maxFullNames limits the total length of all fully qualified names. Each field and each enum value has such a name,
+	// which includes the names of the enclosing messages, so the total can be much longer than the schema.
 	maxFullNames = 4 << 20
 )
 
@@ -36,7 +36,8 @@ func isWord(c byte) bool {
 	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
-// checkText bounds the nesting and the tokens of a .proto file. Options and maps count more, and comments less.
+// checkText limits the nesting depth and the number of tokens of a .proto file. Options and maps are weighted more than
+// plain tokens, and comments less.
 func (b *budget) checkText(text string) error {
 	depth, tokens, comments := 0, 0, 0
 	for i := 0; i < len(text); i++ {

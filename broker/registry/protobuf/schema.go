@@ -68,7 +68,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result, form}, nil
 }
 
-// read reads one file without those that it imports.
+// read parses one file, without resolving its imports.
 func (b *budget) read(name, text string) (found protocompile.SearchResult, err error) {
 	file, serialized, err := b.decode(name, text)
 	if err != nil {
