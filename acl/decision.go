@@ -26,7 +26,7 @@ const (
 	NoAuthorizer
 )
 
-// Decision is the answer to one question of authorization. Its zero value refuses.
+// Decision is the result of one authorization check. Its zero value refuses.
 type Decision struct {
 	Allowed bool
 	// DryRun is true if the rule refuses, but the operation is allowed because the authorizer
@@ -78,7 +78,7 @@ func (d Decision) Why() string {
 	}
 }
 
-// Action is one question of authorization, as logs and explanations show it.
+// Action describes one authorization check, as logs and explanations show it.
 type Action struct {
 	Principal auth.Principal
 	Host      netip.Addr

@@ -12,7 +12,7 @@ import (
 // edit identifies one change of a snapshot while it is being made. A part of the index whose edit
 // field points to it was made by this change: no other goroutine can see that part yet, so the
 // change may modify it in place. All other parts are shared with older snapshots and are copied
-// before they change. The field makes each edit's address unique.
+// before they change. The blank field gives the struct a non-zero size, so that each edit has a unique address.
 type edit struct{ _ byte }
 
 // rule is an ACL in the index.
@@ -103,7 +103,7 @@ func (g *grants) network(prefix netip.Prefix) int {
 	return slices.IndexFunc(g.networks, func(n network) bool { return n.prefix == prefix })
 }
 
-// with returns g with r added, or removed.
+// with returns g with the rule r added or, if remove is true, removed. It copies g first unless g belongs to the edit ed.
 func (g *grants) with(ed *edit, r *rule, remove bool) *grants {
 	if g.edit != ed {
 		copied := *g

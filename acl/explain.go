@@ -20,7 +20,7 @@ type Considered struct {
 	Why     string // why not, if it does not apply
 }
 
-// Explain decides a question and explains the decision.
+// Explain makes an authorization decision and explains it.
 func (a *StandardAuthorizer) Explain(q Action) Explanation {
 	s := a.Snapshot()
 	x := Explanation{Action: q, Decision: a.decide(s, q.Principal, q.Host, q.Operation, q.Resource)}

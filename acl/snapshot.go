@@ -22,7 +22,7 @@ type Snapshot struct {
 type typeIndex struct {
 	root     *node    // nil if there is none
 	wildcard *entries // ACLs for the literal name *
-	// byPrincipal has the same ACLs by principal, for decisions about any resource of the type.
+	// byPrincipal indexes the same ACLs by principal, for decisions about any resource of the type.
 	// A change copies only the shard of its principal.
 	byPrincipal *[principalShards]*shard
 }
@@ -53,7 +53,8 @@ func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 	return s
 }
 
-// Apply returns s without removed and with added.
+// Apply returns a copy of s from which the ACLs in the argument removed are deleted, and to which those in the argument
+// added are added.
 func (s *Snapshot) Apply(added, removed []Binding) *Snapshot {
 	next, ed := *s, new(edit)
 	if len(removed) > 64 && len(removed) > s.count/8 {
@@ -69,8 +70,8 @@ func (s *Snapshot) Apply(added, removed []Binding) *Snapshot {
 	return &next
 }
 
-// without returns s without some ACLs. It builds the index anew, which is faster than to remove
-// many ACLs one by one.
+// without returns a copy of s that lacks the given ACLs. It rebuilds the index, which is faster than removing many ACLs one
+// by one.
 func (s *Snapshot) without(removed []Binding) *Snapshot {
 	gone := make(map[Binding]bool, len(removed))
 	for _, b := range removed {
@@ -261,7 +262,7 @@ func (s *Snapshot) Unused() []*Binding {
 	return unused
 }
 
-// question is the principal, its address and the operation to decide about.
+// question holds the inputs of an authorization check: the principal, its address and the operation.
 type question struct {
 	who     auth.Principal
 	host    netip.Addr
@@ -273,8 +274,8 @@ type question struct {
 var everybody = auth.Principal{Type: "User", Name: "*"}
 
 // walk finds the patterns that cover a name, except the literal *. It goes down the tree along
-// the name. Each node on the way is a prefix of the name, so its prefixed ACLs cover the name. The
-// literal ACLs count only at the node where the name ends.
+// the name. Each node on the way is a prefix of the name, so its prefixed ACLs cover the name. Literal ACLs apply only at
+// the node where the name ends.
 type walk struct {
 	at    *node
 	rest  string
@@ -418,7 +419,7 @@ func (v *verdict) cell(c *cell) bool {
 }
 
 // decideAny decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
-// whose pattern no DENY covers completely. Implied operations do not count.
+// whose pattern no DENY covers completely. Implied operations are ignored.
 func (s *Snapshot) decideAny(q *question, t ResourceType) Decision {
 	if t <= AnyResource || t >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}
@@ -449,7 +450,7 @@ func (r *rule) decides() Decision {
 	return Decision{Allowed: true, Reason: MatchingACL, Binding: &r.Binding, Covered: true}
 }
 
-// allowed returns an ALLOW of the principal for the operation that is in force on at least one name.
+// allowed returns an ALLOW ACL that grants the operation to the principal on at least one name that no DENY covers, or nil.
 func (x *typeIndex) allowed(q *question, who auth.Principal) *rule {
 	for _, r := range x.shard(shardOf(who)).rulesOf(who) {
 		if r.Permission != Allow || r.Operation.exact()&(1<<q.op) == 0 {

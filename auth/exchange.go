@@ -19,8 +19,8 @@ type Peer struct {
 	Listener string
 	Address  netip.Addr
 	TLS      bool
-	// Aside runs slow or blocking work so that it does not delay other clients. It is needed because the caller may limit
-	// how many authentication steps run at a time. If it is nil, the work runs directly.
+	// Aside is a hook that runs slow or blocking work so that it does not delay other clients. It is needed because the
+	// caller may limit how many authentication steps run at a time. If it is nil, the work runs directly.
 	Aside func(work func())
 	// Gone reports whether the connection has been closed. It may be nil.
 	Gone func() bool
@@ -53,7 +53,7 @@ func (i *Identity) TokenAuthenticated() bool { return i.TokenID != "" }
 type Mechanism interface {
 	// Name is the mechanism's name as SaslHandshake has it.
 	Name() string
-	// MaxTokenBytes is the size limit of a client's token. A larger token fails without being parsed.
+	// MaxTokenBytes is the size limit of a client's token (a SASL message). A larger token fails without being parsed.
 	MaxTokenBytes() int
 	// Start begins the exchange with one client.
 	Start(peer Peer) Exchange
@@ -74,8 +74,8 @@ type Step struct {
 	Token []byte
 	// Done is the authenticated identity, and ends the exchange. If it is nil, the exchange expects another token.
 	Done *Identity
-	// Refused is the reason if Token tells the client that it is refused. The exchange fails
-	// only with the client's next token, but the client may close the connection instead.
+	// Refused is set to the reason if Token is a rejection message for the client. The exchange itself fails only when the
+	// client sends its next token, and the client may close the connection instead.
 	Refused error
 }
 

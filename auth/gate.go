@@ -69,10 +69,10 @@ type gateState int8
 
 const (
 	expectAnything   gateState = iota // the first frame: a request, or a GSSAPI token as in 0.9
-	expectVersions                    // a request came, ApiVersions has not been answered yet
+	expectVersions                    // a request has arrived, but ApiVersions has not been answered yet
 	expectHandshake                   // ApiVersions has been answered
 	expectToken                       // a mechanism is chosen
-	expectWrongToken                  // re-authentication with another mechanism: its token fails
+	expectWrongToken                  // a re-authentication chose a different mechanism; the next token is rejected
 	gateOpen                          // authenticated
 	gateClosed                        // failed; all further frames are refused
 )
@@ -100,11 +100,10 @@ type Gate struct {
 	expiresAt     time.Time     // valid only if the field expires is true
 	delayed       time.Duration // see Delayed
 	lifetime      time.Duration // from the end of the authentication to expiresAt
-	reauthStarted time.Time     // of the last re-authentication; zero before any
+	reauthStarted time.Time     // start of the last re-authentication; zero if there was none
 }
 
-// NewGate returns the closed gate of a new connection. The options are not copied and may
-// not change.
+// NewGate returns the gate of a new, unauthenticated connection. The options are not copied and must not change.
 func NewGate(options *GateOptions, peer Peer) *Gate {
 	return &Gate{options: options, peer: peer}
 }
@@ -118,8 +117,7 @@ func (g *Gate) Identity() *Identity { return g.identity }
 func (g *Gate) Open() bool { return g.state == gateOpen }
 
 // Serves reports whether the next frame may be a request other than those for authentication:
-// the gate is open, or serves anonymous clients. While it returns false, the deadlines for
-// authentication run.
+// the gate is open, or serves anonymous clients. While it returns false, the authentication timeouts apply.
 func (g *Gate) Serves() bool {
 	switch g.state {
 	case gateOpen:
@@ -133,7 +131,7 @@ func (g *Gate) Serves() bool {
 // ExpiresAt returns when the session expires, or false if it never does.
 func (g *Gate) ExpiresAt() (time.Time, bool) { return g.expiresAt, g.expires }
 
-// Delayed tells the gate for how long the broker itself has put off reading the next frame. If
+// Delayed tells the gate for how long the broker itself has delayed reading the next frame. If
 // the session expired in that time, the frame is still served.
 func (g *Gate) Delayed(d time.Duration) { g.delayed = d }
 
@@ -365,7 +363,7 @@ func (g *Gate) step(token []byte) (Step, error) {
 	return step, nil
 }
 
-// stepped opens the gate if the step was the last.
+// stepped returns the verdict for a successful step of the exchange, and opens the gate if the step completed it.
 func (g *Gate) stepped(step Step) Verdict {
 	if step.Done == nil {
 		return Verdict{Do: Reply, Refused: step.Refused, Mechanism: g.mechanism.Name()}

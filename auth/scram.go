@@ -89,7 +89,7 @@ type ScramOptions struct {
 	// tokens are not enabled.
 	Token func(id string) (DelegationTokenLogin, bool)
 	// Iterations returns the iteration count that the broker shows for users that do not exist.
-	// It should be that of most existing users. nil, or a lower count, stands for 4096.
+	// It should match the count of most existing users. If the function is nil or returns less than 4096, 4096 is used.
 	Iterations func() int32
 	// Pepper is the secret from which the salts of nonexistent users are derived. Such a salt must be the same in every
 	// attempt, so all brokers of a cluster should have the same Pepper. If it is empty, a random one is used.
@@ -143,7 +143,7 @@ type scramExchange struct {
 	identity    Identity
 	gs2Header   string
 	clientNonce string
-	nonce       string // both halves
+	nonce       string // the client's nonce followed by the server's
 	authMessage []byte // client-first-bare "," server-first ",", exactly as they were sent
 }
 
@@ -215,8 +215,8 @@ func (e *scramExchange) lookUp(first scramFirst) {
 }
 
 // pretend makes a credential for a user that does not exist, so that a client cannot find out
-// which users exist. The salt looks like one of Apache's tools and is always the same for a
-// name. The keys are random and fit no password.
+// which users exist. The salt has the format that Apache Kafka's tools use, and is always the same for a name. The keys are
+// random and match no password.
 func (s *Scram) pretend(first scramFirst) ScramCredential {
 	mac := hmac.New(sha512.New, s.pepper)
 	fmt.Fprintf(mac, "%s\x00%t\x00%s", s.Name(), first.tokenAuth, first.user)

@@ -33,7 +33,7 @@ type Turns struct {
 	free    int
 	taken   int
 	waiting map[Origin][]chan struct{} // oldest first. Invariant: none is empty
-	order   []Origin                   // the keys of waiting; the first is next
+	order   []Origin                   // origins that have waiting callers, in the order in which they are served
 }
 
 // NewTurns returns a Turns that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
@@ -74,8 +74,8 @@ func (t *Turns) enter(from Origin) chan struct{} {
 	return turn
 }
 
-// Give ends a turn. The next turn goes to the oldest caller of the first origin in order, which then moves to the end if
-// it has more callers.
+// Give releases a slot. If callers are waiting, the slot goes to the oldest caller of the first origin in t.order. That
+// origin then moves to the end of t.order if it has more callers.
 func (t *Turns) Give() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

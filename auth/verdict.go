@@ -44,8 +44,7 @@ type Verdict struct {
 	// authentication. A caller that can build a response for that API may send one with this error code.
 	Code   protocol.ErrorCode
 	Header protocol.RequestHeader
-	// Refused is the reason if Reply tells the client that it is refused. The exchange can
-	// then only fail.
+	// Refused is set to the reason if the reply is a rejection message for the client. The exchange can then only fail.
 	Refused error
 	// Mechanism is the mechanism of the current exchange, on a verdict that closes or refuses.
 	Mechanism string

@@ -48,8 +48,8 @@ type Error struct {
 // long. That is also the limit for any string in a response, so an uncut message might not fit.
 const messageMaxBytes = 4096
 
-// Errorf makes an *Error of code with a formatted message, which is cut where it is too
-// long for an answer.
+// Errorf returns an *Error with the given code and a formatted message, which is truncated if it is too long for a
+// response.
 func Errorf(code ErrorCode, format string, args ...any) *Error {
 	return &Error{Code: code, Message: CutMessage(fmt.Sprintf(format, args...))}
 }

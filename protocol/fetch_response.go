@@ -54,7 +54,8 @@ type AbortedTransaction struct {
 	FirstOffset int64
 }
 
-// EpochEndOffset is the largest epoch known below the one asked for, and its end.
+// EpochEndOffset is a leader epoch and its end offset. In a Fetch response it tells a follower where its log diverges from
+// the leader's.
 type EpochEndOffset struct {
 	Epoch     int32
 	EndOffset int64
@@ -184,7 +185,7 @@ func (r *FetchResponse) AppendFrame(dst []byte, gaps []RecordsGap, version int16
 	return dst, gaps, nil
 }
 
-// AppendTo is AppendFrame for the body alone.
+// AppendTo is like AppendFrame, but appends only the body.
 func (r *FetchResponse) AppendTo(dst []byte, gaps []RecordsGap, version int16) ([]byte, []RecordsGap) {
 	be := binary.BigEndian
 	flexible := version >= 12

@@ -142,7 +142,7 @@ func (p *ProduceResponsePartition) appendTo(dst []byte, version int16) []byte {
 
 const currentLeaderTagSize = 2 + 4 + 4 + 1
 
-// appendTag appends the tagged field of that number: number, size, value.
+// appendTag appends l as a tagged field with the given tag number: tag, size, value.
 func (l *LeaderIDAndEpoch) appendTag(dst []byte, tag byte) []byte {
 	dst = append(dst, tag, currentLeaderTagSize-2)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(l.LeaderID))

@@ -18,8 +18,8 @@ var ErrMalformed = errors.New("bytes are not a value of the wanted type")
 // the end and allocates nothing; what it returns are views into the slice.
 //
 // The first failure sticks: from then on every method returns zero values, and Err says
-// what went wrong. A caller may therefore read a whole struct and look at Err once, but
-// must look at it inside every loop whose count came from the bytes.
+// what went wrong. A caller may therefore read a whole struct and check Err once, but must check it inside every loop whose
+// count came from the bytes.
 type Reader struct {
 	b   []byte
 	pos int
@@ -208,7 +208,7 @@ func (r *Reader) ArrayLength(flexible bool, elementMinBytes int) int {
 	return n
 }
 
-// NullableArrayLength is ArrayLength for an array that may be null, for which it returns -1.
+// NullableArrayLength is like ArrayLength, but for an array that may be null, for which it returns -1.
 func (r *Reader) NullableArrayLength(flexible bool, elementMinBytes int) int {
 	var n int
 	if flexible {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// Producer has the fields that an idempotent producer sets in a batch.
+// Producer holds the fields that an idempotent producer sets in a batch.
 type Producer struct {
 	ID           int64
 	Epoch        int16

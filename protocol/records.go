@@ -108,8 +108,9 @@ func (buf *RecordsBuffer) trim() {
 // fn returns an error, the walk ends and returns that error unchanged. buf may be nil, and must not be in use by an
 // outer walk.
 //
-// Every length is checked before it is used. Of a compressed magic 2 batch only the largest record is in memory, never
-// the whole batch. A compressed legacy set is in memory as a whole, up to the limit. CRCs are not checked.
+// Every length is checked before it is used. A compressed magic 2 batch is decompressed piece by piece, so the memory
+// needed depends on its largest record, not on the whole batch. A compressed legacy set is in memory as a whole, up to the
+// limit. CRCs are not checked.
 func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) error) error {
 	if buf == nil {
 		buf = recordsBuffers.Get().(*RecordsBuffer)
@@ -176,14 +177,14 @@ func ReadRecords(b []byte) ([]Record, error) {
 // nothing.
 type recordReader struct {
 	header RecordBatch
-	left   int32            // records to come
+	left   int32            // number of records not yet read
 	rest   []byte           // bytes not yet parsed: of the batch, or of the window
-	source *compress.Reader // what refills the window; nil if rest is all there is
+	source *compress.Reader // the decompressor that refills the window; nil if the batch is not compressed
 	skim   bool             // keys, values and headers are stepped over, not kept
 	legacy legacyReader     // for magic 0 and 1
 }
 
-// begin starts a walk. With skim, records have no value and no headers, and Key only shows whether the key is null.
+// begin starts a walk. If skim is true, records have no value and no headers, and Key only shows whether the key is null.
 // Then no record needs more memory than the window.
 func (buf *RecordsBuffer) begin(b []byte, h *RecordBatch, skim bool) error {
 	r := &buf.reader

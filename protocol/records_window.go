@@ -158,7 +158,7 @@ func (buf *RecordsBuffer) skimLarge(n, size int) error {
 	return nil
 }
 
-// notNull stands for a key or value that was stepped over.
+// notNull is a non-nil placeholder for a key that was skipped.
 var notNull = []byte{}
 
 // skip steps over n decompressed bytes.

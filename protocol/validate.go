@@ -39,7 +39,7 @@ type ValidateSettings struct {
 // CodecProducer as a target codec keeps the codec that the producer chose.
 const CodecProducer Codec = -1
 
-// ValidateResult has the bytes to append and what the validation has found out about them.
+// ValidateResult holds the bytes to append and what validation has learned about them.
 type ValidateResult struct {
 	// Batches is the input, patched in place and cut after its last whole batch, or rewritten bytes that the Validator
 	// owns until its next call. Except for OriginReplica it is one magic 2 batch. It is empty if the input held no
@@ -75,19 +75,19 @@ func (r *ValidateResult) Assign(firstOffset int64, leaderEpoch int32) {
 // Validator checks records before they are appended. It makes the same checks as Apache Kafka's LogValidator and the
 // code that runs before that, in the same order:
 //
-//  1. of the request: a batch is there, of magic 2, not zstd below v7, and the only one
+//  1. the request: there is exactly one batch, of magic 2, and it does not use zstd below v7
 //     (Produce v3 and later);
-//  2. of every batch: base offset 0, size, CRC, codec;
-//  3. of the only batch: offset range and record count, no control batch, a sequence;
-//  4. of every record: it parses, has a key on a compacted topic, and a timestamp in
+//  2. every batch: the base offset is 0, and the size, CRC and codec are valid;
+//  3. a magic 2 batch: the offset range matches the record count, it is not a control batch, and its sequence is valid;
+//  4. every record: it parses, has a key on a compacted topic, and a timestamp in
 //     the topic's window.
 //
 // Two things are stricter than in Apache Kafka. The decompressed size of a batch is limited. And an uncompressed batch
 // whose offset deltas are not 0, 1, 2, … is rewritten, as a compressed one would be; Apache Kafka stores it unchanged.
 //
-// A Validator keeps scratch memory for later calls, so one goroutine at a time may use it. Of a compressed batch that
-// needs no rewriting only a window is in memory. Other batches are in memory with all their decompressed records, up
-// to the limit.
+// A Validator keeps scratch memory for later calls, so one goroutine at a time may use it. A compressed batch that needs no
+// rewriting is decompressed piece by piece. Other batches are in memory with all their decompressed records, up to the
+// limit.
 type Validator struct {
 	// MaxDecompressedBytes bounds what the records of a batch may decompress to; 0 means
 	// DefaultMaxDecompressedBytes.
@@ -195,7 +195,7 @@ func (v *Validator) finish() {
 	v.buf.giveTurn()
 }
 
-// trustHeader replaces walk if SkipRecords is set. It makes the checks that the header alone allows.
+// trustHeader is used instead of Validator.walk if SkipRecords is set. It makes the checks that the header alone allows.
 func (v *Validator) trustHeader(h *RecordBatch, s *ValidateSettings) error {
 	v.count = int64(h.RecordCount)
 	v.maxTimestamp = max(h.MaxTimestamp, -1)
@@ -255,9 +255,8 @@ func (v *Validator) walk(b []byte, h *RecordBatch, s *ValidateSettings, build bo
 	return v.errs.err()
 }
 
-// checkTimestamp checks one record's timestamp against the topic's rules. If the topic keeps the timestamps of
-// producers, a batch that claims LogAppendTime has its max timestamp checked like any other, and the claim is removed
-// later.
+// checkTimestamp checks one record's timestamp against the topic's rules. If the topic uses CreateTime and a batch claims
+// LogAppendTime, the batch's max timestamp is checked like any other timestamp, and the flag is cleared later.
 func checkTimestamp(h *RecordBatch, timestamp, offset int64, s *ValidateSettings) (ErrorCode, string) {
 	if s.TimestampType == CreateTime && timestamp != -1 {
 		// As in Apache, the difference may wrap for absurd timestamps.

@@ -70,10 +70,10 @@ func (e *recordErrors) err() error {
 	}
 }
 
-// batchError returns an error of the batch format as CORRUPT_MESSAGE.
+// batchError converts an error in the batch format to CORRUPT_MESSAGE.
 func batchError(err error) error { return Errorf(ErrCorruptMessage, "%v", err) }
 
-// recordsError returns an error of reading or rebuilding records with the same code as Apache Kafka.
+// recordsError converts an error from reading or rebuilding records to the error code that Apache Kafka uses for it.
 func recordsError(err error, s *ValidateSettings) error {
 	code := ErrInvalidRecord
 	switch {

@@ -81,7 +81,7 @@ func checkRequest(records []byte, version int16, h *RecordBatch) error {
 type batchSet struct {
 	first RecordBatch
 	count int
-	size  int   // of the whole batches, without a partial one at the end
+	size  int   // total size of the complete batches, without a partial one at the end
 	codec Codec // of the last batch that is compressed
 }
 

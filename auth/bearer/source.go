@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// missingAgain is how long an unknown key id that has caused a refresh cannot cause another.
+	// missingAgain is the minimum time between two refreshes that are triggered by the same unknown key id.
 	missingAgain = time.Minute
 	// missingPause is the least time between two refreshes for unknown key ids. Without it a
 	// client that makes up key ids could flood the issuer.
@@ -51,7 +51,7 @@ type KeySource struct {
 	client *http.Client
 
 	keys    atomic.Pointer[KeySet]
-	fetched atomic.Int64 // when the keys last came, in Unix seconds; 0 for never
+	fetched atomic.Int64 // time of the last successful fetch, in Unix seconds; 0 if there was none
 
 	missing chan struct{} // capacity 1; signals that a token had an unknown key id
 

@@ -23,13 +23,13 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// ClientOptions say how a client logs in: with a key table (keytab) and a principal, or with a ticket cache that kinit has
-// filled.
+// ClientOptions specify how a client logs in: with a key table (keytab) and a principal, or with a ticket cache that kinit
+// has filled.
 type ClientOptions struct {
 	Krb5Conf    string // path of krb5.conf
 	ServiceName string // first part of the brokers' principals: kafka
 	Keytab      string // path of a key table; empty: the ticket cache
-	Principal   string // of the key table: alice@REALM, alice/host@REALM
+	Principal   string // the principal to use with the key table: alice@REALM or alice/host@REALM
 	TicketCache string // path; empty: the caller's default cache
 }
 
@@ -39,10 +39,10 @@ type Client struct {
 
 	mu     sync.Mutex
 	krb    *client.Client
-	digest [sha256.Size]byte // of the key table that krb has
+	digest [sha256.Size]byte // digest of the key table from which krb was created
 }
 
-// NewClient reads key table or cache. It does not speak to a KDC yet.
+// NewClient reads the key table or the ticket cache. It does not contact a KDC yet.
 func NewClient(o ClientOptions) (*Client, error) {
 	conf, err := loadConf(o.Krb5Conf)
 	if err != nil {

@@ -217,7 +217,7 @@ func (e *exchange) offer() ([]byte, error) {
 }
 
 // choice reads the client's last token: the security layer that it chose and the name that it
-// wants to act under. The name has to be the client's own, as principal or as user, or empty.
+// wants to act under. That name must be empty, the client's Kerberos principal, or its mapped user name.
 // The name of this service is accepted too, because kafka-python sends that. It gives the client
 // no other identity.
 func (e *exchange) choice(token []byte) (auth.Step, error) {

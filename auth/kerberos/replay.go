@@ -11,7 +11,7 @@ const replayShards = 16
 
 // Replays remembers the authenticators of the last minutes, so that each can open only one
 // session. Looking an authenticator up and storing it is one atomic step. All mechanisms of the
-// same service share one Replays: an authenticator that was read off a listener without encryption
+// same service share one Replays: an authenticator that was sniffed from a listener without encryption
 // must not work on another listener either.
 type Replays struct {
 	limit  int // authenticators per client and shard; a shard holds twice as many in total

@@ -1,9 +1,9 @@
 // Package scramclient is the client's side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), with which nodes log in
 // to each other and the command line logs in to brokers.
 //
-// The protocol is github.com/xdg-go/scram's. This package adds limits on the work that a server can ask for, since the
-// library has only a minimum for the number of iterations. Delegation tokens need an extension in the first message, which
-// xdg-go/scram 1.4.0 cannot send, so they log in with the mechanism of franz-go, under the same limits.
+// The protocol is implemented by github.com/xdg-go/scram. This package adds limits on the work that a server can ask for,
+// since the library has only a minimum for the number of iterations. Delegation tokens need an extension in the first
+// message, which xdg-go/scram 1.4.0 cannot send, so they log in with the mechanism of franz-go, under the same limits.
 package scramclient
 
 import (

@@ -23,7 +23,8 @@ type Client struct {
 
 // NewClient reads the stores as [ClientConfig] does.
 func NewClient(options Options, verifyHost bool) (*Client, error) {
-	c := &Client{options: options, verifyHost: verifyHost, seen: options.digest()} // the digest comes first, as in NewServer
+	// compute the digest before reading the stores; see NewServer
+	c := &Client{options: options, verifyHost: verifyHost, seen: options.digest()}
 	var err error
 	if c.current, _, err = ClientConfig(options, verifyHost); err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func (o *Options) readKeystore() (*Store, error) {
 	return s, nil
 }
 
-// readTruststore reads the trust store; nil stands for the system's CAs.
+// readTruststore reads the trust store; a nil result means that the system's CAs are used.
 func (o *Options) readTruststore() (*Store, error) {
 	inline := !o.TruststoreCertificates.IsEmpty()
 	pem := o.TruststoreType == string(PEM)
@@ -119,7 +119,7 @@ func trusting(s *Store, err error) (*Store, error) {
 	return s, err
 }
 
-// readStore reads the store of the keys prefix.type and prefix.location.
+// readStore reads the store that is configured by the settings <prefix>.type and <prefix>.location.
 func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*Store, error) {
 	data, err := o.read(path)
 	if err != nil {

@@ -140,7 +140,7 @@ func (m *macData) check(data []byte, password string) error {
 // pkcs12Reader gathers what is in the bags of a store.
 type pkcs12Reader struct {
 	passwords Passwords
-	out       Store // without its keys
+	out       Store // the result so far; keys are added at the end
 	keys      []bagKey
 	certs     []bagCert // trusted or not
 }

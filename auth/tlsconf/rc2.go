@@ -7,7 +7,7 @@ import (
 )
 
 // rc2 is RC2 (RFC 2268) with as many effective bits as the key has. Old PKCS#12 stores
-// encrypt their certificates, which are public anyway, with 40 bits of it.
+// encrypt their certificates, which are public anyway, with 40-bit RC2.
 type rc2 struct{ k [64]uint16 }
 
 func newRC2(key []byte) (cipher.Block, error) {

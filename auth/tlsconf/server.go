@@ -67,7 +67,7 @@ func (s *Server) Reload() (changed bool, err error) {
 func (s *Server) Alter(options Options) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	digest := options.digest() // before the reading, as in NewServer
+	digest := options.digest() // compute the digest before loading; see NewServer
 	if _, err := s.replaceLocked(options); err != nil {
 		return err
 	}
@@ -144,8 +144,8 @@ func (o *Options) digest() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// mayReplace returns an error if a reload would change which server the certificates are for, or
-// add or remove the trust store, as Kafka does.
+// mayReplace returns an error if a reload would change the subject or the alternative names of a certificate (unless the
+// options allow it), or would add or remove the trust store. Kafka has the same rules.
 func (o *Options) mayReplace(before, after *material) error {
 	if (before.trusted == nil) != (after.trusted == nil) {
 		return errors.New("a trust store may neither appear nor vanish")

@@ -119,8 +119,8 @@ func (c *Clock) OnAdvance(interval time.Duration, f func()) (stop func()) {
 	}
 }
 
-// lateness bounds the work of a long Advance. The pause between two runs of a check is its interval or, if that is longer,
-// the time skipped so far divided by lateness. So a year takes a few hundred runs, not millions.
+// lateness is a divisor that bounds the work of a long Advance. The pause between two runs of a check is its interval or,
+// if that is longer, the time skipped so far divided by lateness. So a year takes a few hundred runs, not millions.
 const lateness = 32
 
 // Advance moves the clock forward by d. It stops at each timer and each check on the way, in the order of their times,
@@ -145,7 +145,7 @@ func (c *Clock) Advance(d time.Duration, settle func()) {
 }
 
 // step moves the clock to the next timer or check of an Advance and returns its function. If there is none, it moves the
-// clock to the end and returns nil. began is how far the clock was ahead before the Advance.
+// clock to the end and returns nil. The argument began is how far the clock was ahead before the Advance.
 func (c *Clock) step(began, d time.Duration, checks []*check) (f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

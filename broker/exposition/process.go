@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// Runtime writes the process metrics from the Go runtime and the kernel. It does not stop the world: the figures come from
+// Runtime writes the process metrics from the Go runtime and the kernel. It does not stop the world: the values come from
 // counters that the runtime keeps anyway.
 func (w *Writer) Runtime(started time.Time) {
 	value := func(name string) float64 {

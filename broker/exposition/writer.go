@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ContentType is what an answer is served as.
+// ContentType is the HTTP content type of a metrics response.
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
 // Writer collects samples. The zero value is empty and ready.
@@ -103,7 +103,7 @@ func (w *Writer) Total(count int64, sum float64, labels ...string) {
 // sample writes a sample's name and labels, and the blank before its value.
 func (w *Writer) sample(suffix string, labels []string, bound string) {
 	if cap(w.b)-len(w.b) < 512 {
-		w.b = slices.Grow(w.b, max(16<<10, len(w.b))) // append alone would copy large answers ten times
+		w.b = slices.Grow(w.b, max(16<<10, len(w.b))) // grow in large steps; append alone would copy a large response many times
 	}
 	w.b = append(w.b, w.name...)
 	w.b = append(w.b, suffix...)

@@ -15,16 +15,17 @@ const (
 	restartPatience = 5 * time.Minute
 	// electionPatience is how long there may be no controller before that is logged. An election takes less.
 	electionPatience = 5 * time.Second
-	// The clocks of two nodes may differ by mostSkew. They are compared every clockInterval.
+	// The clocks of two nodes may differ by up to mostSkew before that is logged. They are compared every clockInterval.
 	mostSkew      = 30 * time.Second
 	clockInterval = time.Minute
 )
 
-// clusterState caches the findings for the last image, so that it is not scanned again until the metadata changes.
+// clusterState caches the problems found in the last metadata image, so that it is not scanned again until the metadata
+// changes.
 type clusterState struct {
 	image      *metadata.Image
 	found      []finding
-	controller int32 // the last one known, -1 before the first
+	controller int32 // id of the last known controller; -1 if none has been seen
 }
 
 func (w *Watch) checkCluster() []finding {
@@ -47,7 +48,7 @@ func (w *Watch) checkCluster() []finding {
 func findInImage(image *metadata.Image) (found []finding) {
 	missing := map[int32]int{} // the number of replicas on each broker that is down
 	leaderless := 0
-	var topic string // topic, partition and waitsFor describe the first partition without a leader
+	var topic string // these three variables describe the first partition without a leader
 	var partition int
 	var waitsFor []int32
 	for t := range image.Topics() {
@@ -92,7 +93,7 @@ func (w *Watch) checkQuorum() []finding {
 		do:    "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 
-// clockState has the result of the last comparison with the controller's clock.
+// clockState holds the result of the last comparison with the controller's clock.
 type clockState struct {
 	compared time.Time
 	found    []finding

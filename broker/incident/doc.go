@@ -2,6 +2,6 @@
 // next.
 //
 // Other packages log an event once, when it happens. An operator who comes an hour later reads only the end of the log.
-// So a [Watch] looks at the state of the broker every few seconds, logs each incident when it begins, repeats the line
+// So a [Watch] checks the state of the broker every few seconds, logs each incident when it begins, repeats the line
 // while the incident lasts, and logs its end. It changes nothing. docs/troubleshooting.md lists the lines.
 package incident

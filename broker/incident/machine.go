@@ -24,7 +24,7 @@ func (w *Watch) checkDirs() (found []finding) {
 // expiryNotice is how long before a certificate expires the warnings begin.
 const expiryNotice = 14 * 24 * time.Hour
 
-// Certificate is a certificate that a listener shows to its clients, or one of its chain.
+// Certificate is a certificate that a listener presents to its clients, or one in that certificate's chain.
 type Certificate struct {
 	Listener, Subject string
 	NotAfter          time.Time

@@ -16,12 +16,12 @@ import (
 const (
 	// interval is the time between two checks.
 	interval = 2 * time.Second
-	// An incident is logged again after repeatAfter, or as soon as repeatLines other lines have followed it.
+	// An incident is logged again after repeatAfter, or as soon as other components have logged repeatLines lines since.
 	repeatAfter = 10 * time.Minute
 	repeatLines = 12
 )
 
-// Sources tell a [Watch] the state of the broker. All are required.
+// Sources give a [Watch] access to the state of the broker. All fields are required.
 type Sources struct {
 	NodeID       int32
 	Store        metadata.Store
@@ -97,7 +97,8 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// Check looks at the broker once and logs what is due. now is the clock of this machine.
+// Check examines the broker once, and logs the incidents that are new, due for a repeat, or over. The argument now is this
+// machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()))
 	at := now()
@@ -137,8 +138,8 @@ func (w *Watch) isDue(o *ongoing, now time.Time) bool {
 	return now.Sub(o.logged) >= repeatAfter || w.otherLines()-o.line >= repeatLines
 }
 
-// otherLines counts the lines that other parts have logged. If the watch counted its own, many incidents would make
-// each other repeat for ever.
+// otherLines returns the number of lines that other components have logged. If the watch counted its own lines too, many
+// simultaneous incidents would trigger each other's repeats forever.
 func (w *Watch) otherLines() int64 { return w.Lines() - w.own }
 
 func (w *Watch) log(level slog.Level, message string, args ...any) {

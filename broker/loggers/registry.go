@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 )
 
-// Root is the name of the logger that all others follow.
+// Root is the name of the root logger, from which all others inherit their level by default.
 const Root = "root"
 
-// NameKey is the attribute that has the logger's name in its records.
+// NameKey is the key of the log attribute that holds the logger's name.
 const NameKey = "logger"
 
 // Levels beyond slog's own, as Kafka names them.
@@ -127,7 +127,7 @@ func (r *Registry) Set(name string, level slog.Level) bool {
 	return true
 }
 
-// Unset removes the level of a registered logger, so that it follows the loggers above it again. The root keeps its
+// Unset removes the level of a registered logger, so that it inherits its ancestors' level again. The root keeps its
 // level.
 func (r *Registry) Unset(name string) bool {
 	r.mu.Lock()

@@ -114,7 +114,7 @@ func (m *Matcher) enter(to *states, pc uint32, context syntax.EmptyOp, steps *in
 				m.stack = append(m.stack, i.Out)
 			}
 		case syntax.InstMatch:
-			to.matched = true // the expression ends with the end of the string
+			to.matched = true // the pattern is anchored, so this state is reached only at the end of the string
 		}
 	}
 }

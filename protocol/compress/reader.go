@@ -15,10 +15,10 @@ import (
 // and give it back with Close.
 type Reader struct {
 	codec int8
-	src   []byte // input not yet looked at
+	src   []byte // input not yet consumed
 	left  int    // how many more bytes of output are allowed
-	err   error  // what Read returns once out is empty
-	out   []byte // decompressed, not yet read; lies in block or in the input
+	err   error  // the error that Read returns once the field out is empty
+	out   []byte // decompressed bytes not yet read; points into the field block or into the input
 	block []byte // memory for one decompressed block, kept between uses
 
 	started bool // the frame header has been read

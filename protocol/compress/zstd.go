@@ -9,13 +9,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// zstd is decompressed in bounded memory. A decoder needs the last window of its own output. The frame header claims
-// the size of that window, and level 3 of the Java clients claims 2 MiB for every batch, however small. So a frame is
-// first decompressed as a whole, into memory that grows with the real output and serves as the window. If the output
-// exceeds zstdWindow, decompression starts again, as a stream with a ring buffer of the size of the frame's window.
-// Frames with a larger window than zstdWindow (levels 20 to 22 of zstd) are decompressed as a whole, up to the
-// caller's limit. If their output exceeds zstdWindow, only a few are decompressed at a time.
-// docs/decisions/0005-zstd-windows.md has the reasons.
+// zstd is decompressed in bounded memory. A decoder must keep its most recent output, called the window. The frame header
+// claims the size of that window, and level 3 of the Java clients claims 2 MiB for every batch, however small. So a frame
+// is first decompressed as a whole, into memory that grows with the real output and serves as the window. If the output
+// exceeds zstdWindow, decompression starts again, as a stream with a ring buffer of the size of the frame's window. Frames
+// with a larger window than zstdWindow (levels 20 to 22 of zstd) are decompressed as a whole, up to the caller's limit. If
+// their output exceeds zstdWindow, only a few are decompressed at a time. docs/decisions/0005-zstd-windows.md has the
+// reasons.
 const (
 	zstdWindow    = 8 << 20 // the window of level 19
 	zstdMaxWindow = 1 << 27 // the window of level 22, and the largest that zstd-jni reads
@@ -26,8 +26,8 @@ const (
 
 // Pools of *zstd.Decoder.
 var (
-	// For DecodeAll, whose output can be limited only by the memory bound of its decoder. So there is a pool for each
-	// bound: 1 MiB, 2 MiB, 4 MiB and so on.
+	// zstdWhole holds decoders for DecodeAll. Its output can be limited only through the decoder's memory bound. So there
+	// is a pool for each bound: 1 MiB, 2 MiB, 4 MiB and so on.
 	zstdWhole   [8]sync.Pool
 	zstdStreams sync.Pool // for Read, windows up to zstdWindow
 
@@ -80,7 +80,7 @@ func (r *Reader) startZstd() error {
 		return err
 	}
 	if window > zstdWindow {
-		zstdTurns <- struct{}{} // until Close
+		zstdTurns <- struct{}{} // released by Close
 		r.turn = true
 		return r.zstdWhole(r.left, window)
 	}
@@ -94,8 +94,9 @@ func (r *Reader) startZstd() error {
 }
 
 // zstdWhole decompresses all of src into the block memory. It fails if the output is much larger than limit. A decoder
-// refuses a frame whose window is larger than the decoder's bound. Nothing can refer back further than the output is
-// long, so the header of such a frame is changed to claim the bound as its window.
+// refuses a frame whose window is larger than the decoder's bound. To avoid that, zstdWhole patches the header of such a
+// frame to declare the bound as its window. This is safe, because a back-reference cannot reach further than the output,
+// which the bound limits.
 func (r *Reader) zstdWhole(limit int, window uint64) error {
 	class := 0
 	for class < len(zstdWhole)-1 && limit > 1<<(20+class) {

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// Why Check refuses a body. A FieldError wraps them.
+// The reasons why Check refuses a body. A FieldError wraps them.
 var (
 	ErrVersion    = errors.New("version is not served")
 	ErrTruncated  = errors.New("body ends before the value does")
@@ -41,7 +41,7 @@ func (e *FieldError) Unwrap() error { return e.Err }
 
 // Limits are the limits for Check. The zero value sets none.
 type Limits struct {
-	MemoryBytes int // refuse with ErrMemory what would decode into more
+	MemoryBytes int // Check returns ErrMemory if decoding would need more than this
 }
 
 // Estimate is the cost of decoding a body.

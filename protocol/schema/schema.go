@@ -40,11 +40,11 @@ type Field struct {
 	Name     string // as Apache spells it
 	Kind     Kind
 	Array    bool     // an array of Kind
-	Versions Versions // where it exists
-	Nullable Versions // where null is allowed
-	Tagged   Versions // where it is a tagged field
-	Tag      uint8    // its number there
-	GoSize   uint16   // bytes of one element in kmsg's Go form, at most; arrays and nullable structs only
+	Versions Versions // the versions in which the field exists
+	Nullable Versions // the versions in which it may be null
+	Tagged   Versions // the versions in which it is a tagged field
+	Tag      uint8    // its tag number in those versions
+	GoSize   uint16   // upper bound on the size of one element as a kmsg Go value; only for arrays and nullable structs
 	Fields   []Field  // of a struct, in wire order
 }
 

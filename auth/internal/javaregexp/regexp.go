@@ -13,7 +13,7 @@ type Regexp struct {
 	text    string // as it was written
 	folds   bool   // part of the pattern is case-insensitive
 	find    *regexp.Regexp
-	full    *regexp.Regexp // the same between \A and \z
+	full    *regexp.Regexp // the same pattern, anchored with \A and \z
 }
 
 // Compile reads a pattern. The error quotes it.
