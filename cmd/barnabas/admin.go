@@ -13,10 +13,11 @@ import (
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
 const adminListenerKey = "barnabas.admin.listener"
 
-// controllerOnly is what the administration port shows on a node that is only a controller.
+// controllerOnly implements admin.Broker, the source of the administration port's data, for a node that is only a
+// controller.
 type controllerOnly struct{ *broker.ClusterMetrics }
 
-// Ready implements admin.Broker: the node serves other nodes if it knows who leads the metadata quorum.
+// Ready implements admin.Broker. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerOnly) Ready() bool { return c.HasLeader() }
 
 // Behind implements admin.Broker.

@@ -36,7 +36,7 @@ func containerDefaults(o *config.Options) {
 	o.Overrides = append(o.Overrides, "advertised.listeners=PLAINTEXT://localhost:9092")
 }
 
-// volume is where an image keeps its data if log.dirs does not say otherwise.
+// volume is the default data directory of a container image.
 type volume struct {
 	dir    string
 	mounts []string // where compose files mount the volume: at dir or at one of its parents

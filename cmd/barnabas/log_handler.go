@@ -18,7 +18,7 @@ import (
 //
 //	[2026-01-02 15:04:05,000] INFO message key=value ... (logger)
 //
-// It lets every level pass: the registry of loggers is what filters.
+// The handler accepts every level; filtering is done by [loggers.Registry].
 func newLogHandler(w io.Writer, format string) slog.Handler {
 	if format == "json" {
 		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: loggers.LevelTrace, ReplaceAttr: kafkaLevel})
@@ -51,9 +51,9 @@ type lockedWriter struct {
 // kafkaHandler writes one line per record, in one write.
 type kafkaHandler struct {
 	out   *lockedWriter
-	name  string // of the logger
-	attrs string // " key=value" of WithAttrs
-	group string // "group." of WithGroup
+	name  string // name of the logger
+	attrs string // the attributes from WithAttrs, formatted as " key=value"
+	group string // the key prefix from WithGroup, such as "group."
 }
 
 func (h *kafkaHandler) Enabled(context.Context, slog.Level) bool { return true }

@@ -10,8 +10,8 @@ import (
 
 const (
 	memoryCheck  = 5 * time.Second
-	memoryToKeep = 8 << 20 // this many bytes beyond the live heap are not worth a collection
-	memoryPause  = 24      // checks between two returns: two minutes, the interval of Go's forced collections
+	memoryToKeep = 8 << 20 // unused heap memory up to this size does not justify a forced collection
+	memoryPause  = 24      // minimum checks between two releases: two minutes, like Go's forced collections
 )
 
 // memoryReturner returns memory to the operating system after a period of load. Go's runtime keeps as much memory as its
@@ -21,7 +21,7 @@ type memoryReturner struct {
 	rest int    // checks until memory may be returned again
 }
 
-// returnMemory checks every few seconds until ctx ends.
+// returnMemory periodically releases unused memory to the operating system, until ctx ends.
 func returnMemory(ctx context.Context) {
 	ticker := time.NewTicker(memoryCheck)
 	defer ticker.Stop()

@@ -21,8 +21,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// shutdownTimeout is how long a stop may take before the process gives up; the next start
-// then recovers.
+// shutdownTimeout limits the time for a clean shutdown. If it expires, the process exits and the next start runs log
+// recovery.
 const shutdownTimeout = 5 * time.Minute
 
 // start runs a broker until a signal stops it.
@@ -100,8 +100,8 @@ func stopSignals() []os.Signal {
 
 var errHelp = errors.New("help")
 
-// parseStart reads the arguments of start: a file and overrides, in Kafka's form. imports reports whether directories of
-// Apache Kafka may be converted.
+// parseStart parses the arguments of `barnabas start`: a properties file and overrides, as for kafka-server-start.sh. The
+// result imports is true if --import allows the conversion of Apache Kafka's data directories.
 func parseStart(args []string) (o config.Options, imports bool, err error) {
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; {

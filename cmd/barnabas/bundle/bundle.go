@@ -50,7 +50,8 @@ type part struct {
 	read func(ctx context.Context) ([]byte, error)
 }
 
-// Run carries out barnabas debug with these arguments and returns the exit code. Program is this program.
+// Run runs `barnabas debug` and returns the exit code. The argument program is the path of this executable, which Run calls
+// to collect some of the parts.
 func Run(args []string, program string, stdout, stderr io.Writer) int {
 	file, output, bootstrap, logs, err := parse(args)
 	if errors.Is(err, errHelp) {

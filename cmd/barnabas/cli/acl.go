@@ -16,7 +16,7 @@ func aclCommand() *command {
 	}}
 }
 
-// aclRow is an ACL as results show it.
+// aclRow is an ACL in the form that commands print, as a table row or as JSON.
 type aclRow struct {
 	ResourceType string `json:"resourceType"`
 	ResourceName string `json:"resourceName"`
@@ -31,7 +31,7 @@ func newACLRow(b *acl.Binding) aclRow {
 	return aclRow{b.ResourceType.Name(), b.ResourceName, b.PatternType.Name(), b.Principal, b.Permission.Name(), b.Operation.Name(), b.Host}
 }
 
-// aclText is an ACL in one line for a person.
+// aclText formats an ACL as one human-readable line.
 func aclText(b *acl.Binding) string {
 	text := fmt.Sprintf("%s %s %s on %s %s", b.Permission.Name(), b.Principal, b.Operation.Name(), strings.ToLower(b.PatternType.Name()), resourceText(b.ResourceType, b.ResourceName))
 	if b.Host != acl.Wildcard {
@@ -119,7 +119,7 @@ func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
 	return out
 }
 
-// selectACLs is describeACLs for several filters.
+// selectACLs returns the ACLs that match any of the filters, without duplicates.
 func (a *admin) selectACLs(ctx context.Context, filters []acl.Filter) ([]acl.Binding, error) {
 	seen := map[acl.Binding]bool{}
 	var all []acl.Binding

@@ -53,7 +53,7 @@ For example:
 	}
 }
 
-// parseQuestion reads the arguments of explain.
+// parseQuestion parses the arguments of `acl explain` into the action to be authorized.
 func parseQuestion(args []string, host string) (q acl.Action, err error) {
 	kind, name, ok := strings.Cut(args[0], ":")
 	if !ok || kind == "" || name == "" {
@@ -105,7 +105,7 @@ func parseResource(text string) (acl.Resource, error) {
 // authorizerSettings are the settings that take precedence over the ACLs, as far as they are known.
 type authorizerSettings struct {
 	options acl.Options
-	notes   []string // what could not be read, or is out of the ordinary
+	notes   []string // notes for the user about unreadable or unusual settings
 }
 
 // authorizerSettings reads the settings of the authorizer. It reads the broker's configuration file, if one is given, and

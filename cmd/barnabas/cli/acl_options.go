@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// aclOptions are the flags of kafka-acls, which barnabas acl has too.
+// aclOptions holds the flags that kafka-acls and `barnabas acl` share.
 type aclOptions struct {
 	topics, groups, transactionalIDs, tokens, users []string
 	cluster, idempotent, producer, consumer, force  bool
@@ -72,7 +72,7 @@ func (p aclPattern) String() string {
 
 func (p aclPattern) key() string { return p.String() }
 
-// aclGroup is the ACLs of one pattern. In entries only principal, host, operation and permission are set.
+// aclGroup holds the ACLs of one resource pattern. Its entries have only principal, host, operation and permission set.
 type aclGroup struct {
 	pattern aclPattern
 	entries []acl.Binding
@@ -103,7 +103,7 @@ func (o *aclOptions) check() error {
 	return nil
 }
 
-// patternType reads --resource-pattern-type. Only a literal or prefixed one can be created.
+// patternType parses --resource-pattern-type. If create is true, only literal and prefixed patterns are accepted.
 func (o *aclOptions) patternType(create bool) (acl.PatternType, error) {
 	if o.pattern == "" {
 		return acl.Literal, nil
@@ -195,7 +195,7 @@ func parseOperation(name string) (acl.Operation, error) {
 }
 
 // grouped returns the ACLs that the flags describe, grouped by pattern and sorted. If the flags name no principals, the
-// groups are empty, which stands for all ACLs of the pattern.
+// groups have no entries. Such a group selects all ACLs of its pattern.
 func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 	if err := o.check(); err != nil {
 		return nil, err

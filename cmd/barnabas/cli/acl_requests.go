@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// createACLs creates ACLs. If one fails, the others are created all the same.
+// createACLs creates ACLs. The failure of one ACL does not prevent the creation of the others.
 func (a *admin) createACLs(ctx context.Context, bindings []acl.Binding) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for i := range bindings {
@@ -34,7 +34,7 @@ func (a *admin) createACLs(ctx context.Context, bindings []acl.Binding) error {
 	return errors.Join(errs...)
 }
 
-// describeACLs returns the ACLs that the filter selects, in order.
+// describeACLs returns the ACLs that match the filter, sorted.
 func (a *admin) describeACLs(ctx context.Context, f *acl.Filter) ([]acl.Binding, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
@@ -59,7 +59,7 @@ func (a *admin) describeACLs(ctx context.Context, f *acl.Filter) ([]acl.Binding,
 	return slices.Compact(list), nil
 }
 
-// deleteACLs deletes what the filters select and returns it.
+// deleteACLs deletes the ACLs that match the filters and returns them.
 func (a *admin) deleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.Binding, error) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for _, f := range filters {
@@ -91,7 +91,7 @@ func (a *admin) deleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.Bin
 	return gone, errors.Join(errs...)
 }
 
-// filter selects what the pattern names.
+// filter returns a filter that matches all ACLs of the resource pattern.
 func (p aclPattern) filter() acl.Filter {
 	f := acl.Everything
 	f.ResourceType, f.ResourceName, f.PatternType = p.kind, p.name, p.pattern

@@ -27,10 +27,10 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// manifestName is the file that describes a backup. It is written last, so a directory without it is no backup.
+// manifestName is the file that describes a backup. It is written last, so a backup without it is incomplete.
 const manifestName = "backup.json"
 
-// manifest is everything in a backup but the records.
+// manifest holds the contents of a backup, except for the records.
 type manifest struct {
 	Version  int               `json:"version"` // 1
 	Cluster  string            `json:"cluster"`
@@ -43,7 +43,7 @@ type manifest struct {
 }
 
 type savedQuota struct {
-	Entity map[string]*string `json:"entity"` // by user, client-id and ip; null is the default
+	Entity map[string]*string `json:"entity"` // keys: user, client-id, ip; a null value means the default entity
 	Values map[string]float64 `json:"values"`
 }
 
@@ -52,11 +52,12 @@ type savedTopic struct {
 	Partitions int32             `json:"partitions"`
 	Replicas   int16             `json:"replicas"`
 	Settings   map[string]string `json:"settings"`
-	// File has the records as `consume -o json` prints them, compressed by gzip. It is empty if they were not saved.
+	// File names the gzip file that holds the records, in the format of `consume -o json`. It is empty if the records were
+	// not saved.
 	File    string        `json:"file,omitempty"`
 	SHA256  string        `json:"sha256,omitempty"`
 	Records int64         `json:"records"`
-	Largest int           `json:"largest,omitempty"` // bytes of the largest record, not compressed
+	Largest int           `json:"largest,omitempty"` // uncompressed size of the largest record, in bytes
 	Offsets []savedOffset `json:"offsets,omitempty"`
 }
 
@@ -250,7 +251,7 @@ func (a *admin) warnOfOpenTransactions(ctx context.Context, topic string) error 
 	return failed(err, "cannot list offsets")
 }
 
-// writeSynced creates a file that only its owner can read, and waits until it is on the disk. After an error the file is removed.
+// writeSynced creates a file that only its owner can read, and syncs it to disk. On error it removes the file.
 func writeSynced(name string, write func(io.Writer) error) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -74,7 +74,7 @@ func (d *certDir) write(name string, data []byte, secret bool) error {
 	return err
 }
 
-// load reads the authority.
+// load reads the key and certificate of the certificate authority (CA).
 func (d *certDir) load() (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
 	key, err := os.ReadFile(d.path(caKeyFile))
@@ -124,8 +124,8 @@ func certCACommand() *command {
 	}
 }
 
-// makeAuthority makes a new authority. It writes its key and certificate, and a trust store with the
-// certificate and its password.
+// makeAuthority creates a certificate authority. It writes the CA's key and certificate, a PKCS12 trust store that contains
+// the certificate, and a file with the password of that store.
 func (d *certDir) makeAuthority(name string) (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
@@ -169,7 +169,8 @@ func (c *certFlags) flags(f *flagSet) {
 	f.string(&c.organization, "organization", 0, "NAME", "O of its subject")
 }
 
-// issue makes NAME.pem, the key with its chain, and NAME.p12, the same for older Java.
+// issue creates a certificate and writes it, with its key and chain, to two files: NAME.pem, and NAME.p12 for older Java
+// clients. NAME is the argument file.
 func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	ca, err := c.load()
 	if err != nil {
@@ -200,7 +201,7 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	return c.write(file+".p12", store, true)
 }
 
-// fileName refuses names that would leave the directory.
+// fileName returns an error if name is not a plain file name, so that no file is written outside the directory.
 func fileName(name string) error {
 	if name == "" || strings.ContainsAny(name, "/\\\x00\n") || strings.HasPrefix(name, ".") {
 		return badUsage("%q cannot be the name of a file", name)
@@ -226,7 +227,7 @@ func certServerCommand() *command {
 			if err := fileName(file); err != nil {
 				return err
 			}
-			// A broker is a client of other brokers.
+			// The certificate is also valid for clients, because a broker connects to other brokers.
 			if err := c.issue(file, tlsconf.DevCertificate{CommonName: args[0], Hosts: args, Server: true, Client: true}); err != nil {
 				return err
 			}

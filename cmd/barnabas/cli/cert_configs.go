@@ -11,8 +11,7 @@ type configFile struct {
 	secret     bool // holds a password
 }
 
-// clientConfigs are configurations that connect by a client certificate, for clients of
-// several languages.
+// clientConfigs returns configuration files, for clients in several languages, that authenticate with a client certificate.
 func clientConfigs(dir, name, bootstrap, password string) []configFile {
 	ca, key := filepath.Join(dir, caFile), filepath.Join(dir, name+".pem")
 	return []configFile{

@@ -22,13 +22,13 @@ const (
 	exitOK         = 0
 	exitError      = 1 // the cluster rejected a request or could not be reached
 	exitUsage      = 2 // the command line is invalid
-	exitIncomplete = 3 // consume got fewer records than it was to wait for
+	exitIncomplete = 3 // consume timed out before it had read the requested number of records
 	exitFound      = 4 // acl lint found something, or a condition such as can-restart does not hold yet
 )
 
 const defaultBootstrap = "localhost:9092"
 
-// env is the environment of one call: its streams, its global flags and the settings of its client.
+// env is the environment of one invocation of the program: its streams, global flags and client settings.
 type env struct {
 	ctx    context.Context
 	stdin  io.Reader
@@ -39,7 +39,7 @@ type env struct {
 	bootstrap     string // if empty, the client's properties apply, and then defaultBootstrap
 	commandConfig string // a file of a Kafka client's properties
 	properties    []string
-	asNode        string // a broker's server.properties, or "env"; empty: not as a node
+	asNode        string // --as-node: the server.properties (or "env") of a broker whose credentials to use
 	nodeID        int32  // id of the node that asNode names; set together with conf
 	output        string // table or json
 	timeout       time.Duration

@@ -93,13 +93,13 @@ func (e *env) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	return cl, nil
 }
 
-// asking runs fn with an administrative client, within the timeout.
+// asking connects to the cluster and calls fn once with an admin client. The context of fn expires after --timeout.
 func (e *env) asking(fn func(ctx context.Context, c *admin) error) error {
 	return e.watching(0, 0, func(ctx context.Context, a *admin) (bool, error) { return true, fn(ctx, a) })
 }
 
-// watching calls fn with an administrative client every interval, until fn reports done or patience has elapsed. Each call
-// is limited by the timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
+// watching calls fn with an admin client every interval, until fn reports done or the duration patience has elapsed. Each
+// call is limited by --timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
 func (e *env) watching(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
 	cl, err := e.connect()
 	if err != nil {
@@ -135,8 +135,8 @@ type admin struct {
 	direct map[string]*kgo.Client // clients for single brokers, by address; see admin.at
 }
 
-// topics returns what the cluster says of the named topics, or of all. A named
-// topic that is unknown is an error.
+// topics returns the metadata of the named topics, or of all topics if no name is given. It returns an error if a named
+// topic does not exist.
 func (a *admin) topics(ctx context.Context, names ...string) (kadm.Metadata, error) {
 	m, err := a.Metadata(ctx, names...)
 	if err != nil {

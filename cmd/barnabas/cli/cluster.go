@@ -20,7 +20,7 @@ func clusterCommand() *command {
 	}}
 }
 
-// featureRange is a cluster feature: the level in force and those a broker supports.
+// featureRange is a cluster feature, with its finalized level and the range of levels that a broker supports.
 type featureRange struct {
 	Name      string `json:"name"`
 	Level     int16  `json:"level"`
@@ -306,7 +306,7 @@ func clusterProducersCommand() *command {
 					LastSequence     int32  `json:"lastSequence"`
 					LastTimestamp    int64  `json:"lastTimestamp"`
 					CoordinatorEpoch int32  `json:"coordinatorEpoch"`
-					TxnStartOffset   int64  `json:"txnStartOffset"` // -1: none open
+					TxnStartOffset   int64  `json:"txnStartOffset"` // -1 if no transaction is open
 				}
 				rows, errs := []row{}, []error{}
 				t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")

@@ -13,10 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The cluster keeps a list of drained brokers in the configuration that all brokers share. Without it, a drained broker would be
-// empty, and so the best place for the replicas of the next broker that is drained.
+// A drained broker is one whose replicas `cluster drain` has moved away. The cluster lists these brokers in a cluster-wide
+// dynamic setting. Without the list, a drained broker would look like the best destination when the next broker is drained,
+// because it is empty.
 
-// drained reads which brokers are drained. known is false if this user may not read it.
+// drained returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
+// not authorized or the broker is Apache Kafka.
 func (a *admin) drained(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
@@ -53,7 +55,7 @@ func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, 
 	}
 	value := strings.Join(items, ",")
 	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{op, metadata.DrainedBrokersKey, &value}}, false)
-	// Apache's brokers do not have this key. Those of 3.9 answer with UNKNOWN_SERVER_ERROR.
+	// Apache Kafka does not know this setting. Version 3.9 rejects it with UNKNOWN_SERVER_ERROR.
 	if errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
 		return false, nil
 	}

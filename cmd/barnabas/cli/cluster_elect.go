@@ -16,7 +16,7 @@ const (
 	electUnclean   int8 = 1
 )
 
-// election gives a partition another leader.
+// election is a change of the leader of one partition.
 type election struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -73,7 +73,8 @@ for good: a replica that was behind becomes the leader, and the records that it 
 	}
 }
 
-// elections finds partitions that another replica could lead.
+// elections returns the leader changes for the chosen partitions: to the preferred leader if it is in sync or, if unclean is
+// set, to a live replica for each partition that has no leader.
 func (s *clusterState) elections(chosen []*clusterPartition, unclean bool) []election {
 	found := []election{}
 	for _, p := range chosen {
@@ -102,7 +103,7 @@ func writeElections(w io.Writer, elections []election) error {
 	return t.writeTo(w)
 }
 
-// elect has the controller elect leaders.
+// elect sends ElectLeaders requests for the partitions.
 func (a *admin) elect(ctx context.Context, kind int8, partitions []partitionName) error {
 	var errs []error
 	for some := range slices.Chunk(partitions, reassignedAtOnce) {

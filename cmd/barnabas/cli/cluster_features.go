@@ -143,7 +143,7 @@ func featureChanges(features []commonFeature, wanted []featureChange) []featureC
 	return changes
 }
 
-// updateFeatures has the controller make the changes, or only check them. It makes all or none.
+// updateFeatures asks the controller to apply the changes, or only to validate them. The controller applies all or none.
 func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, validateOnly bool) error {
 	const upgrade, safeDowngrade = 1, 2
 	req := kmsg.NewPtrUpdateFeaturesRequest()

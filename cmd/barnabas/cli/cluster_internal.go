@@ -13,8 +13,9 @@ var internalFactors = map[string]string{
 	"__share_group_state": "share.coordinator.state.topic.replication.factor",
 }
 
-// findThin finds internal topics that have fewer replicas than their setting says, although there are enough brokers. Such a
-// topic was created before these brokers joined. It finds none if the caller may not read the settings of brokers.
+// findThin adds a message to s.Thin for each internal topic that has fewer replicas than its configured replication factor,
+// although there are enough brokers. Such a topic was created before those brokers joined. findThin adds nothing if the user
+// may not read broker settings.
 func (a *admin) findThin(ctx context.Context, s *clusterState) {
 	brokers, asked := 0, int32(-1)
 	for _, b := range s.Brokers {

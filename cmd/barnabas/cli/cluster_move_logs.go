@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// logMove is a replica that goes to another directory of its broker.
+// logMove is a replica to be moved to another log directory on the same broker.
 type logMove struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -72,7 +72,7 @@ func clusterMoveLogsCommand() *command {
 	}
 }
 
-// logDirs are the directories of a broker.
+// logDirs describes the log directories of a broker.
 func (a *admin) logDirs(ctx context.Context, broker int32) (kadm.DescribedLogDirs, error) {
 	dirs, err := a.DescribeBrokerLogDirs(ctx, broker, nil)
 	return dirs, failed(err, "cannot read the log directories of broker %d", broker)

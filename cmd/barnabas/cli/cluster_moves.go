@@ -20,7 +20,7 @@ type reassignment struct {
 	Partitions []replicaMove `json:"partitions"`
 }
 
-// mover carries out plans that give partitions other replicas.
+// mover executes reassignment plans. Its fields are the flags that the reassigning commands share.
 type mover struct {
 	execute bool
 	wait    time.Duration
@@ -109,7 +109,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 			if err != nil {
 				return err
 			}
-			if changed { // a topic may have been created on the drained brokers just before
+			if changed { // plan again: a topic may have been created on a broker just before it was marked as drained
 				if s, err = a.state(ctx); err != nil {
 					return err
 				}
@@ -188,7 +188,7 @@ func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) 
 		if err := a.elect(ctx, electPreferred, complete); err != nil && e.isUnreachable(err) {
 			return false, err
 		}
-		return true, nil // if a first replica is not in sync yet, the controller elects it later
+		return true, nil // if a preferred leader is not in sync yet, the controller elects it later
 	})
 	switch {
 	case err != nil:
@@ -315,11 +315,11 @@ func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[
 	return sizes, room, nil
 }
 
-// reassignedAtOnce is how many partitions one request names. Apache's controller takes no more than
-// 10,000 changes at a time.
+// reassignedAtOnce is the maximum number of partitions per request. Apache Kafka's controller accepts at most 10,000 changes
+// at a time.
 const reassignedAtOnce = 1000
 
-// reassign has the cluster give partitions other replicas.
+// reassign starts the moves with AlterPartitionReassignments requests.
 func (a *admin) reassign(ctx context.Context, moves []replicaMove) error {
 	var errs []error
 	for some := range slices.Chunk(moves, reassignedAtOnce) {

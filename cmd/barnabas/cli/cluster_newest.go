@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A change of the metadata does not reach all brokers at the same time, and a busy broker gets it late. A
-// command that asked any broker could see the cluster as it was before the previous command.
+// Metadata changes do not reach all brokers at the same time, and a busy broker may lag. A command that read from an
+// arbitrary broker could miss the effect of the previous command. This file therefore finds the broker with the newest
+// metadata.
 
 // directly is a requestor that sends requests to the broker at one address. It bypasses the client's own list of brokers,
 // which comes from a single broker and may lack a broker that has just joined.

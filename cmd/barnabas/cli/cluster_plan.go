@@ -21,7 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/config"
 )
 
-// Names in the directory of a plan. Each node has a directory of its own beside them.
+// Names of the files in the output directory of `cluster plan`. That directory also has one subdirectory per node.
 const (
 	defaultPlanDir = "cluster"
 	commonFile     = "common.properties" // the secret settings that all nodes share
@@ -85,16 +85,16 @@ authority and the administrator's password: keep it. With more hosts later, the 
 type planWriter struct {
 	nodePlan
 	dir   string // absolute
-	shown string // as the user named it
+	shown string // dir as the user spelled it, for messages
 	ca    *tlsconf.DevCA
 
-	nodes []plannedNode // all of the cluster
+	nodes []plannedNode // all nodes of the cluster
 	added []plannedNode // nodes whose files were written
 	kept  []plannedNode // nodes that already had their files
-	grown bool          // the cluster was planned before
+	grown bool          // an existing plan is being extended
 }
 
-// begin plans a new cluster. The directory appears with everything in it, or not at all.
+// begin writes the plan of a new cluster. The directory is created atomically, by renaming a temporary one.
 func (w *planWriter) begin(nodes []plannedNode) error {
 	w.size = len(nodes)
 	for i := range nodes {
@@ -136,7 +136,7 @@ func (w *planWriter) number(n *plannedNode, id int32) {
 	}
 }
 
-// secureCluster makes the authority and the administrator, who logs in with a password.
+// secureCluster creates the certificate authority and the administrator's SCRAM credentials.
 func (w *planWriter) secureCluster(dir string, nodes []plannedNode) (err error) {
 	certs := certDir{dir: filepath.Join(dir, defaultCADir)}
 	if w.ca, err = certs.makeAuthority("Barnabas cluster CA"); err != nil {
@@ -244,7 +244,7 @@ func (w *planWriter) extend(nodes []plannedNode) error {
 	return nil
 }
 
-// readNodes reads the nodes that have files, and which of them vote.
+// readNodes reads the nodes of an existing plan from their server.properties, and determines which of them are voters.
 func (w *planWriter) readNodes() ([]plannedNode, error) {
 	dir := os.DirFS(w.dir)
 	paths, err := fs.Glob(dir, "*/"+nodeFile)
@@ -301,7 +301,7 @@ func addressesOf(nodes []plannedNode) string {
 	return strings.Join(list, ",")
 }
 
-// planSteps are the commands from the written files to the first record.
+// planSteps holds the shell commands that the user runs next, from copying the files to producing a first record.
 type planSteps struct {
 	Copy    []string `json:"copy"`    // on this machine
 	Machine []string `json:"machine"` // on each machine of the cluster
@@ -310,7 +310,7 @@ type planSteps struct {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
 
-// shellWord quotes a word of a command where a shell would change it.
+// shellWord quotes s if it contains characters that are special to a shell.
 func shellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s

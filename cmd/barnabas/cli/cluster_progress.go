@@ -34,7 +34,7 @@ type progress struct {
 // isDue reports whether it is time to call line.
 func (p *progress) isDue(now time.Time) bool { return now.Sub(p.last) >= progressInterval }
 
-// line describes the progress. The first call only notes the beginning, and returns "".
+// line returns a progress message. The first call only records the starting point, and returns "".
 func (p *progress) line(now time.Time, partitions int, left int64) string {
 	if p.last = now; p.began.IsZero() {
 		p.began, p.firstLeft = now, left

@@ -189,7 +189,8 @@ func (s *clusterState) cannotGet(id int32) error {
 	return &failure{what: fmt.Sprintf("broker %d cannot get replicas", id), why: "it does not serve"}
 }
 
-// given checks the moves that the user gave, in a file or by --assignment, and fills in the replicas that the partitions have now.
+// given validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
+// moves that change nothing.
 func (s *clusterState) given(wanted []replicaMove) ([]replicaMove, error) {
 	moves := []replicaMove{}
 	for _, m := range wanted {
@@ -333,7 +334,7 @@ func intersects(a, b []int32) bool {
 	return slices.ContainsFunc(a, func(id int32) bool { return slices.Contains(b, id) })
 }
 
-// drain plans the moves of all replicas from some brokers to others.
+// drain plans the moves that take all replicas off the given brokers.
 func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
 	for _, id := range ids {
 		if s.broker(id) == nil {
@@ -364,7 +365,7 @@ func cannotDrain(ids []int32) string {
 	return fmt.Sprintf("brokers %s cannot be drained", numbers(ids))
 }
 
-// drainLeaders plans the moves that make other brokers lead the partitions of some brokers.
+// drainLeaders plans the replica reorderings that take leadership away from the given brokers.
 func (s *clusterState) drainLeaders(ids []int32) ([]replicaMove, error) {
 	p := newReplicaPlan(s.Brokers, s.Partitions, ids...)
 	for _, id := range ids {

@@ -23,7 +23,7 @@ type removePlan struct {
 	// KeepsVote is true if the node is no longer a broker, but still runs as a controller and votes.
 	KeepsVote bool `json:"keepsVote,omitempty"`
 
-	directory [16]byte // of the voter
+	directory [16]byte // directory id of the voter
 	address   string   // of the broker
 	drained   bool     // it is on the cluster's list of drained brokers
 }
@@ -95,7 +95,7 @@ func clusterRemoveCommand() *command {
 // removeNode shows what has to be done to remove a node, and does it if execute is set. If the node is still running,
 // removeNode waits a limited time for it to stop.
 func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
-	var running error // why the last attempt has removed nothing
+	var running error // set if the last attempt failed because the node was still running
 	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.state(ctx)
 		if err != nil {
@@ -149,7 +149,8 @@ func (a *admin) answers(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// remove takes away the node's vote first and then unregisters the broker. A voter that is no longer registered would be hard to find.
+// remove removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
+// in between would leave a voter that is not listed as a broker and is easy to overlook.
 func (a *admin) remove(ctx context.Context, p *removePlan) error {
 	if p.Registered && a.answers(ctx, p.address) {
 		return &failure{what: fmt.Sprintf("broker %d cannot be removed", p.Broker), why: errRuns.Error(), do: "Stop it first.", err: errRuns}

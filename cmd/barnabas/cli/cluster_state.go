@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// clusterState is the state of a cluster, for the commands that operate it.
+// clusterState is a snapshot of a cluster's brokers, partitions and metadata quorum, for the `cluster` commands.
 type clusterState struct {
 	ID         string
-	Brokers    []clusterBroker // by id
+	Brokers    []clusterBroker // sorted by id
 	Partitions []clusterPartition
 	Quorum     *clusterQuorum // nil if there is none: metadata in ZooKeeper
-	Drained    []int32        // brokers that get replicas only where a command names them
+	Drained    []int32        // brokers emptied by `cluster drain`; they get replicas only if a command names them
 	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
 	// authorized.
 	DrainedKnown bool
@@ -34,7 +34,7 @@ type clusterBroker struct {
 	Live    bool   // it is not fenced, and it answers requests
 }
 
-// clusterPartition is a partition with what the planning of replicas needs.
+// clusterPartition is the state of a partition that is needed to plan reassignments.
 type clusterPartition struct {
 	Topic     string
 	Partition int32
@@ -49,7 +49,7 @@ type clusterPartition struct {
 	Load      int64   // bytes written to it in the last loadWindow; 0 before setLoads
 }
 
-// clusterQuorum is the nodes that keep the metadata.
+// clusterQuorum describes the Raft quorum that stores the metadata.
 type clusterQuorum struct {
 	Leader int32 // -1: none
 	Voters []quorumVoter
@@ -58,13 +58,13 @@ type clusterQuorum struct {
 type quorumVoter struct {
 	ID          int32
 	DirectoryID [16]byte
-	InSync      bool // it has the whole log of the metadata, or had it less than voterLag ago
+	InSync      bool // it has caught up with the metadata log within the last voterLag
 }
 
 // voterLag is how long a voter counts as in sync after it last had the whole log. Apache's voters fetch twice a second.
 const voterLag = 5 * time.Second
 
-// answerPatience is how long a broker has to answer.
+// answerPatience is the timeout for requests to a broker that may be down.
 const answerPatience = 3 * time.Second
 
 func (s *clusterState) broker(id int32) *clusterBroker {
@@ -76,13 +76,13 @@ func (s *clusterState) broker(id int32) *clusterBroker {
 	return nil
 }
 
-// isLive reports whether a broker serves.
+// isLive reports whether a broker is unfenced and answers requests.
 func (s *clusterState) isLive(id int32) bool {
 	b := s.broker(id)
 	return b != nil && b.Live
 }
 
-// state reads everything, from the broker that has the newest metadata.
+// state reads the clusterState from the broker that has the newest metadata.
 func (a *admin) state(ctx context.Context) (*clusterState, error) {
 	s := &clusterState{}
 	var err error
@@ -129,7 +129,7 @@ func (a *admin) findOffline(ctx context.Context, s *clusterState) error {
 	return nil
 }
 
-// quorum asks for the state of the metadata quorum; nil if the cluster does not have the API.
+// quorum returns the state of the metadata quorum, or nil if the cluster does not support DescribeQuorum.
 func (a *admin) quorum(ctx context.Context) (*clusterQuorum, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	if served, err := a.serves(ctx, req.Key()); err != nil || !served {
@@ -171,7 +171,7 @@ func (a *admin) quorum(ctx context.Context) (*clusterQuorum, error) {
 	return q, nil
 }
 
-// serves reports whether the cluster has an API.
+// serves reports whether the cluster supports the API with the given key.
 func (a *admin) serves(ctx context.Context, key int16) (bool, error) {
 	resp, err := request[*kmsg.ApiVersionsResponse](ctx, a, apiVersionsRequest())
 	if err != nil {

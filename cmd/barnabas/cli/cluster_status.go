@@ -14,11 +14,11 @@ type brokerStatus struct {
 	Address  string `json:"address,omitempty"`
 	Rack     string `json:"rack,omitempty"`
 	State    string `json:"state"`    // serving, away or unknown
-	Metadata string `json:"metadata"` // leader, voter, behind or "" for one that does not vote
+	Metadata string `json:"metadata"` // role in the quorum: leader, voter, behind, or "" for a non-voter
 	Leads    int    `json:"leads"`
 	Replicas int    `json:"replicas"`
 	InSync   int    `json:"inSync"`
-	Drained  bool   `json:"drained,omitempty"` // it gets replicas only where a command names it
+	Drained  bool   `json:"drained,omitempty"` // emptied by `cluster drain`
 }
 
 // clusterStatus is the output of cluster status.
@@ -38,7 +38,7 @@ type clusterStatus struct {
 	lasting int // number of Problems that waiting will not resolve
 }
 
-// status sums up a cluster.
+// status summarizes the state of the cluster and lists its problems.
 func (s *clusterState) status() clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
@@ -122,7 +122,7 @@ func (q *clusterQuorum) role(id int32) string {
 	return ""
 }
 
-// isSettled reports whether there is nothing to wait for.
+// isSettled reports whether no reassignment is in progress and no problem remains that waiting could resolve.
 func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting && s.Moving == 0 }
 
 // expect adds a problem if the cluster knows fewer brokers than there should be.

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// command is a node of the tree: it has subcommands, or it runs.
+// command is a node in the tree of commands. It has either subcommands or a run function.
 type command struct {
 	name     string
 	args     string // its positional arguments, as help shows them
@@ -32,7 +32,7 @@ type usageError struct{ path, message string }
 
 func (e *usageError) Error() string { return e.message }
 
-// badUsage is for commands whose flags or arguments do not go together.
+// badUsage returns a usageError, for invalid or conflicting flags and arguments.
 func badUsage(format string, args ...any) error {
 	return &usageError{message: fmt.Sprintf(format, args...)}
 }
@@ -68,7 +68,7 @@ func (c *command) checkArgs(args []string) error {
 	return nil
 }
 
-// allFlags are the flags of a command, its own first.
+// allFlags returns the command's own flags, followed by the global flags.
 func (c *command) allFlags() *flagSet {
 	f := &flagSet{}
 	if c.flags != nil {

@@ -117,7 +117,7 @@ func (e *env) candidates(before []string, last string) []string {
 	return e.values(c.complete[min(len(positional), len(c.complete)-1)], "")
 }
 
-// spelledBy returns the flag that a word names without giving its value.
+// spelledBy returns the flag that word names, such as --topic or -t, or nil if word is anything else.
 func (f *flagSet) spelledBy(word string) *flagDef {
 	if name, ok := strings.CutPrefix(word, "--"); ok {
 		return f.long(name)
@@ -128,7 +128,8 @@ func (f *flagSet) spelledBy(word string) *flagDef {
 	return nil
 }
 
-// values lists what a value can be: names from the cluster, or the words of a list.
+// values returns the completions of a value. The argument what is "topic" or "group" for names from the cluster, or a list
+// of words separated by "|". If it is empty, the words are taken from the flag's placeholder.
 func (e *env) values(what, placeholder string) []string {
 	switch what {
 	case "topic", "group":

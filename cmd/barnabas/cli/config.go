@@ -212,7 +212,7 @@ func (a *admin) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRe
 	return resources, refusedConfigs(resources)
 }
 
-// refusedConfigs returns the first error in an answer about settings.
+// refusedConfigs returns the first error in a DescribeConfigs response.
 func refusedConfigs(resources []kmsg.DescribeConfigsResponseResource) error {
 	for i := range resources {
 		r := &resources[i]

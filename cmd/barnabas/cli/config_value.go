@@ -11,7 +11,7 @@ import (
 const unitDetail = `
 Durations and sizes may have units: retention.ms=7d, segment.ms=1h30m, segment.bytes=100MB (1 MB is 1024 × 1024 bytes).`
 
-// configUnits are the units that the names of settings end in.
+// configUnits maps the suffix of a setting's name, such as .ms, to the unit of its value.
 var configUnits = []struct {
 	suffix, name string
 	unit         time.Duration // 0: bytes
@@ -45,7 +45,7 @@ func configNumber(key, value string) (string, error) {
 	return value, nil
 }
 
-// withoutUnits is configNumber for all KEY=VALUE arguments.
+// withoutUnits applies configNumber to the value of each KEY=VALUE argument.
 func withoutUnits(args []string) ([]string, error) {
 	out := make([]string, len(args))
 	for i, arg := range args {

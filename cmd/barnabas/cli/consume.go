@@ -179,7 +179,8 @@ func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte,
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }
 
-// begin finds out where to start and where the end is. For a group, the client library does that.
+// begin looks up the start offset of each partition and, with --exit, its end offset, and starts consuming. In a consumer
+// group the client library chooses the offsets, so begin only checks that the topics exist.
 func (c *consumer) begin() error {
 	ctx, cancel := context.WithTimeout(c.e.ctx, c.e.timeout)
 	defer cancel()
@@ -418,7 +419,7 @@ func (c *consumer) idleLimit() time.Duration {
 	return 0
 }
 
-// reached notes how far a partition has been read.
+// reached advances the read position of the record's partition past the record.
 func (c *consumer) reached(r *kgo.Record) {
 	key := partitionKey{r.Topic, r.Partition}
 	c.advance(key, r.Offset+1)

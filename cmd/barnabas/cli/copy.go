@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// patienceOfCopy is how long the target may refuse a record, for example while it restarts.
+// patienceOfCopy is how long copy retries a record that the target cluster does not accept, for example during a restart.
 const patienceOfCopy = 2 * time.Minute
 
 // copying is one run of copy.
@@ -36,7 +36,7 @@ type copiedTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int    `json:"partitions"`
 	Records    int64  `json:"records"`
-	Groups     int    `json:"groups"` // with offsets in the topic
+	Groups     int    `json:"groups"` // number of groups whose offsets were copied
 }
 
 func copyCommand() *command {
@@ -233,9 +233,10 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 	return row, err
 }
 
-// write calls read and produces each record that it sends to a topic of the target cluster. It stores in followers the
-// target offset that corresponds to each group position. For each partition, it returns the first offset that does not hold
-// one of these records. ctx applies only to the requests made before the first record.
+// write calls the function read, and produces each record that read passes to send to the topic in the target cluster. The
+// argument followers holds the positions of consumer groups; write fills in the target offset of each. For each partition,
+// the result own is the first offset that does not hold one of these records. ctx applies only to the requests made before
+// the first record.
 func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) (own map[int32]int64, err error) {
 	batch, err := c.batchBytes(ctx, topic)
 	if err != nil {

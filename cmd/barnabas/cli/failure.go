@@ -33,13 +33,13 @@ func (f *failure) Error() string {
 
 func (f *failure) Unwrap() error { return f.err }
 
-// incompleteError means that the time for waiting ended before all requested records had come.
+// incompleteError means that --wait expired before all requested records had arrived.
 type incompleteError struct{ message string }
 
 func (e *incompleteError) Error() string { return e.message }
 
-// failed makes a failure of err; what names the attempt: "cannot create topic orders".
-// It returns nil for nil.
+// failed wraps err in a failure. The format describes what was attempted, as in "cannot create topic orders". It returns nil
+// if err is nil.
 func failed(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -63,7 +63,7 @@ func refused(code int16, message *string, format string, args ...any) error {
 	return f
 }
 
-// explain completes a failure: the reason in words, and the remedy where there is one.
+// explain converts err to a failure, and fills in a readable reason and, if one is known, a remedy.
 func (e *env) explain(err error) *failure {
 	var f *failure
 	if !errors.As(err, &f) {
@@ -88,7 +88,7 @@ func (e *env) isUnreachable(err error) bool {
 	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// reason puts an error of the client library or the network in words.
+// reason translates an error from the client library or the network into an explanation and advice for the user.
 func (e *env) reason(err error) (why, do string) {
 	var code *kerr.Error
 	var dns *net.DNSError
@@ -97,7 +97,7 @@ func (e *env) reason(err error) (why, do string) {
 	var hostname x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var record tls.RecordHeaderError
-	var op *net.OpError // an alert of TLS is a "remote error"
+	var op *net.OpError // crypto/tls reports an alert from the peer with Op "remote error"
 	elsewhere := "Is the broker running there? --bootstrap-server or BARNABAS_BOOTSTRAP names another one."
 	switch {
 	case errors.As(err, &code):
@@ -125,7 +125,7 @@ func (e *env) reason(err error) (why, do string) {
 }
 
 // mismatch probes which security protocol the broker expects. If the client used a different one, mismatch returns advice
-// that says so. If not, it returns its argument.
+// that says so. If not, it returns the argument otherwise.
 func (e *env) mismatch(otherwise string) string {
 	c, err := e.client()
 	servers := splitList(e.bootstrap)

@@ -125,7 +125,7 @@ func (f *flagSet) short(c byte) *flagDef {
 	return nil
 }
 
-// parse sets the flags and returns what is not a flag.
+// parse sets the flags and returns the positional arguments.
 func (f *flagSet) parse(args []string) (positional []string, err error) {
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
@@ -177,7 +177,7 @@ func (f *flagSet) parse(args []string) (positional []string, err error) {
 	return positional, nil
 }
 
-// nearest suggests a flag for one that does not exist.
+// nearest returns a "did you mean" hint for an unknown flag, or "" if no flag has a similar name.
 func (f *flagSet) nearest(arg string) string {
 	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 	if len(name) < 2 {

@@ -117,7 +117,7 @@ func groupOffsetsCommand() *command {
 	}
 }
 
-// describeGroups describes each group, of whichever protocol it is.
+// describeGroups describes the named groups, whether they use the classic or the consumer protocol.
 func (a *admin) describeGroups(ctx context.Context, names []string) (all []groupDescription, err error) {
 	classic, err := a.DescribeGroups(ctx, names...)
 	if len(classic) == 0 && err != nil {
@@ -197,8 +197,8 @@ func (a *admin) describeConsumerGroup(ctx context.Context, d *groupDescription, 
 	return nil
 }
 
-// groupOffsets joins what the group committed, what its members are assigned, and where
-// the partitions end.
+// groupOffsets returns one entry per partition, which combines the group's committed offset, the assigned member, and the
+// log start and end offsets.
 func (a *admin) groupOffsets(ctx context.Context, group string, members []memberDescription) ([]groupOffset, error) {
 	committed, err := a.FetchOffsets(ctx, group)
 	if err != nil {

@@ -34,7 +34,7 @@ func (p *resetPlan) ways() int {
 	return bools(p.earliest, p.latest, p.current, p.offset != nil, p.shift != nil, p.datetime != "", p.duration != "", p.file != "")
 }
 
-// setTime reads datetime or duration.
+// setTime sets p.time from p.datetime or p.duration.
 func (p *resetPlan) setTime(now time.Time) (err error) {
 	if p.datetime != "" {
 		p.time, err = moment(p.datetime, now)
@@ -90,7 +90,7 @@ func groupResetCommand() *command {
 	}
 }
 
-// int64Flag is the setter of a flag for a number that has no default.
+// int64Flag returns the setter for an optional integer flag. *p stays nil unless the flag is given.
 func int64Flag(p **int64) func(string) error {
 	return func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -113,7 +113,7 @@ func durationAgo(s string, now time.Time) (time.Time, error) {
 	return now.Add(-d), nil
 }
 
-// resetOffset is one partition's move.
+// resetOffset is the old and the new committed offset of one partition.
 type resetOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -274,7 +274,7 @@ func (e *env) planReset(ctx context.Context, a *admin, committed kadm.OffsetResp
 	return moves, nil
 }
 
-// listedOffset is the offset of a partition, or why it is not known.
+// listedOffset returns the offset of a partition in a listing, or the partition's error.
 func listedOffset(listed kadm.ListedOffsets, topic string, partition int32) (int64, error) {
 	o, ok := listed.Lookup(topic, partition)
 	if !ok {

@@ -268,7 +268,7 @@ func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, 
 	return nil
 }
 
-// javaString writes a missing string as Java does.
+// javaString returns *s, or "null" for nil, as Java prints it.
 func javaString(s *string) string {
 	if s == nil {
 		return "null"

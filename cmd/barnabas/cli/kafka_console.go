@@ -46,7 +46,7 @@ func (e *env) toolProperties(pairs []string) (map[string]string, error) {
 	return m, nil
 }
 
-// runKafkaConsoleProducer writes the lines of standard input.
+// runKafkaConsoleProducer implements kafka-console-producer: it produces each line of standard input as a record.
 func runKafkaConsoleProducer(e *env, args []string) error {
 	o := produceOptions{partition: -1, timestampMs: -1, acks: "all", asJava: true}
 	var props, readerProps, producerProps []string

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// runKafkaConsumerPerf reads records as a member of a group and reports how fast they came.
+// runKafkaConsumerPerf implements kafka-consumer-perf-test: it consumes as a member of a group and reports the throughput.
 func runKafkaConsumerPerf(e *env, args []string) error {
 	var topic, include, group, dateFormat, ignored string
 	var consumerProps []string

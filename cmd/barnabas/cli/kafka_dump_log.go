@@ -89,7 +89,7 @@ func (o *kafkaDumpLog) dump(file string) error {
 	return nil
 }
 
-// segmentBase is the offset that a segment's files are named after.
+// segmentBase returns the base offset of a segment, parsed from the name of one of its files.
 func segmentBase(file string) (int64, error) {
 	name, _, _ := strings.Cut(filepath.Base(file), ".")
 	base, err := strconv.ParseInt(name, 10, 64)

@@ -65,7 +65,7 @@ func decodeMetadataRecord(r *protocol.Record) (key, value []byte) {
 	return nil, append(value, '}')
 }
 
-// quorumRecords are what kafka-dump-log calls the control records of a metadata log, by type.
+// quorumRecords maps the control record types of a metadata log to the names that kafka-dump-log prints.
 var quorumRecords = map[int16]string{2: "LeaderChange:", 3: "SnapshotHeader", 4: "SnapshotFooter", 5: "KRaftVersion", 6: "KRaftVoters"}
 
 // describeControl describes the content of a control record.
@@ -88,7 +88,7 @@ func describeControl(r *protocol.Record) string {
 // checkpointName matches the file name of a metadata snapshot, and captures its end offset and epoch.
 var checkpointName = regexp.MustCompile(`^(\d{20})-(\d{10})\.checkpoint$`)
 
-// dumpProducers prints a snapshot of producers.
+// dumpProducers prints a producer state snapshot.
 func (o *kafkaDumpLog) dumpProducers(file string) error {
 	content, err := os.ReadFile(file)
 	if err != nil {

@@ -339,7 +339,7 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 	return nil
 }
 
-// exportMoves writes what --from-file reads.
+// exportMoves writes the new offsets in the CSV format that --from-file accepts.
 func exportMoves(w io.Writer, groups []string, byGroup map[string][]resetOffset, withGroups bool) error {
 	out := csv.NewWriter(w)
 	for _, group := range groups {

@@ -30,7 +30,7 @@ type producerPerf struct {
 	throughput      float64 // records a second; negative: no limit
 	transactionalID string
 	transactionMs   int64
-	payloads        [][]byte // of payloadFile
+	payloads        [][]byte // the messages read from payloadFile
 }
 
 // perfReportInterval is how often the producer test reports.

@@ -18,8 +18,8 @@ var quotaEntities = map[string]struct{ wire, shown string }{
 	"users": {"user", "user-principal"}, "clients": {"client-id", "client-id"}, "ips": {"ip", "ip"},
 }
 
-// quotaTarget is the entity that the flags of kafka-configs name. There may be fewer names than
-// types. An empty name is the default entity.
+// quotaTarget is the quota entity that the flags of kafka-configs select. names[i] belongs to types[i], but there may be
+// fewer names than types. An empty name means the default entity.
 type quotaTarget struct{ types, names []string }
 
 func (t *quotaTarget) check() error {
@@ -91,7 +91,7 @@ func (e *env) kafkaQuotas(ctx context.Context, a *admin, t quotaTarget, alter bo
 
 var scramText = regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
 
-// kafkaAlterScram sets and deletes passwords as kafka-configs writes them:
+// kafkaAlterScram sets and deletes SCRAM credentials. Settings have the syntax of kafka-configs:
 // SCRAM-SHA-256=[iterations=8192,password=secret].
 func (e *env) kafkaAlterScram(ctx context.Context, a *admin, user string, add [][2]string, del []string) error {
 	var set []scramUpsertion

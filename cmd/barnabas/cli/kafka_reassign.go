@@ -238,7 +238,8 @@ func planJSON(plan []replicaMove) []byte {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-// nameLogDirs finds the log directories that replicas are in.
+// nameLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
+// unknown.
 func (a *admin) nameLogDirs(ctx context.Context, plan []replicaMove) error {
 	dirs := map[int32]kadm.DescribedLogDirs{}
 	for i := range plan {
@@ -345,7 +346,7 @@ func (s *clusterState) withOngoing(moves []replicaMove) []replicaMove {
 	return all
 }
 
-// throttle limits how fast the replicas of moves are copied.
+// throttle sets the replication throttles on the brokers and topics that the moves involve.
 func (a *admin) throttle(ctx context.Context, moves []replicaMove, o *kafkaReassign) error {
 	set := func(key, value string) kadm.AlterConfig {
 		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// masks replace parts of records with values that reveal nothing. Within one run, equal values get equal replacements, so
-// related records stay related.
+// masks implements `copy --mask`: it replaces parts of records with values that reveal nothing about the originals. Within
+// one run, equal values get equal replacements, so related records stay related.
 type masks struct {
 	key   [32]byte // random HMAC key from which the replacements are derived
 	masks []mask
@@ -33,7 +33,7 @@ type mask struct {
 	found  int      // number of times that the mask has matched
 }
 
-// parseMasks reads value, key, value.customer.email, key.id or header.NAME.
+// parseMasks parses the values of --mask, such as "value", "key.id", "value.customer.email" or "header.NAME".
 func parseMasks(texts []string) (*masks, error) {
 	m := &masks{}
 	rand.Read(m.key[:])
@@ -53,7 +53,8 @@ func parseMasks(texts []string) (*masks, error) {
 	return m, nil
 }
 
-// apply masks a record. It returns an error if a field is to be masked in something that is not JSON, since the field may well be there.
+// apply masks a record in place. It returns an error if a field is to be masked in a key or value that is not JSON, because
+// the sensitive data might otherwise be copied unmasked.
 func (m *masks) apply(r *kgo.Record) error {
 	for i := range m.masks {
 		k := &m.masks[i]

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// plannedNode is one machine of a cluster that is planned. Clients connect to Port, controllers to the port after it, and
-// in a secure cluster brokers connect to each other at the one after that.
+// plannedNode is one machine of the cluster that `cluster plan` configures. Clients connect to Port and controllers to
+// Port+1. In a secure cluster, brokers connect to each other at Port+2.
 type plannedNode struct {
 	ID    int32  `json:"id"`
 	Host  string `json:"host"`

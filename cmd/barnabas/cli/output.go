@@ -21,8 +21,8 @@ func newTable(headings ...string) *table { return &table{headings: headings} }
 
 func (t *table) row(cells ...string) { t.rows = append(t.rows, cells) }
 
-// writeTo writes the table with its columns aligned. Control characters are shown
-// escaped: names and values come from other people.
+// writeTo writes the table with its columns aligned. It escapes control characters, because names and values come from
+// untrusted clients.
 func (t *table) writeTo(w io.Writer) error {
 	right := make([]bool, len(t.headings))
 	widths := make([]int, len(t.headings))
@@ -61,7 +61,7 @@ func (t *table) writeTo(w io.Writer) error {
 	return b.Flush()
 }
 
-// printable escapes what would move a terminal's cursor.
+// printable escapes the control characters in s, so that s cannot manipulate a terminal.
 func printable(s string) string {
 	for _, r := range s {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == utf8.RuneError {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// splitList splits at commas and drops what is empty.
+// splitList splits s at commas, trims the items, and drops empty ones.
 func splitList(s string) []string {
 	var list []string
 	for _, item := range strings.Split(s, ",") {

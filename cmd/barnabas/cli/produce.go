@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// produceOptions are the options of a producer of lines. The flags of produce set them.
+// produceOptions configures a producer that turns input lines into records. The flags of `produce` set the fields.
 type produceOptions struct {
 	topic        string
 	keySeparator string
@@ -29,11 +29,11 @@ type produceOptions struct {
 	json         bool
 	null         string // text that stands for null; "" if there is none
 	file         string
-	repeatable   bool // no sequence numbers: a retry may write a record twice
+	repeatable   bool // disables idempotence, so a retry may write a record twice
 	timestampMs  int64
 	zeroEnds     bool // a zero byte ends a record, not a newline
-	asJava       bool // a carriage return before the newline is part of the line's end
-	keyOptional  bool // a line without keySeparator has no key
+	asJava       bool // strip a carriage return before the newline, as Java does
+	keyOptional  bool // a line without keySeparator is a value without a key, not an error
 	schemas      schemaWriter
 }
 
@@ -125,7 +125,7 @@ func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error)
 		kgo.DefaultProduceTopic(o.topic),
 		kgo.AllowAutoTopicCreation(), // the broker decides whether to create it, as with Kafka's producer
 		kgo.UnknownTopicRetries(20),
-		// Lingering gains nothing: records that come while a request is in flight go with the next.
+		// Lingering is not needed: records that arrive while a request is in flight are batched into the next request.
 		kgo.ProducerLinger(0),
 	}
 	if !o.hasTimestamps() {
@@ -236,7 +236,7 @@ func (e *env) ping(cl *kgo.Client) error {
 	return cl.Ping(ctx)
 }
 
-// record makes a record of one line.
+// record converts one input line to a record.
 func (o *produceOptions) record(line []byte) (*kgo.Record, error) {
 	r := &kgo.Record{}
 	if o.asJava {

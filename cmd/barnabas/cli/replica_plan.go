@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// replicaMove gives a partition other replicas, or the same in another order: the first is the
-// preferred leader.
+// replicaMove changes the replica list of a partition. It may only reorder the list, which changes the preferred leader.
 type replicaMove struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
@@ -74,7 +73,7 @@ func (p *replicaPlan) replace(t *clusterPartition, from, to int32) {
 	}
 }
 
-// prefer makes a replica the first.
+// prefer makes broker id the preferred leader of t, by swapping it to the front of the replica list.
 func (p *replicaPlan) prefer(t *clusterPartition, id int32) {
 	i := slices.Index(t.Replicas, id)
 	p.preferred[t.Replicas[0]]--
@@ -126,7 +125,8 @@ func (p *replicaPlan) best(t *clusterPartition, from int32) (id int32, ok bool) 
 	}).ID, true
 }
 
-// place gives a partition count replicas, all on brokers in p.brokers. It returns false if there are too few such brokers.
+// place changes t so that it has exactly count replicas, all on brokers in p.brokers. It returns false if there are too few
+// such brokers.
 func (p *replicaPlan) place(t *clusterPartition, count int) bool {
 	if count > len(p.brokers) {
 		return false
@@ -194,7 +194,7 @@ func (p *replicaPlan) drainLeaders(id int32) (left []*clusterPartition) {
 			continue
 		}
 		if t.Replicas[0] != id && slices.Contains(t.ISR, t.Replicas[0]) {
-			continue // an election is enough
+			continue // the preferred leader is another broker and in sync, so an election is enough
 		}
 		next, ok := p.nextLeader(t, id)
 		if !ok {

@@ -84,7 +84,7 @@ func (r *restoring) read(patterns []string) error {
 		}
 		r.backup.Topics = slices.DeleteFunc(r.backup.Topics, func(t savedTopic) bool { return !slices.Contains(chosen, t.Name) })
 	}
-	// Topics that check the schemas of their records need the schemas first.
+	// Restore the schema registry's topic first: topics that validate their records need the schemas.
 	slices.SortStableFunc(r.backup.Topics, func(a, b savedTopic) int {
 		return bools(b.Name == metadata.SchemasTopic) - bools(a.Name == metadata.SchemasTopic)
 	})

@@ -213,7 +213,7 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	return sr.Schema{Schema: string(text), Type: t}, nil
 }
 
-// schemas calls f with a client of the registry.
+// schemas calls f with a schema registry client. The context of f expires after --timeout.
 func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) error {
 	registry, err := e.registry(url)
 	if err != nil {
@@ -224,7 +224,7 @@ func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) err
 	return f(ctx, registry)
 }
 
-// registry returns a client of the registry, which logs in as the Kafka client does.
+// registry returns a schema registry client that uses the same credentials as the Kafka client.
 func (e *env) registry(url string) (*sr.Client, error) {
 	c, err := e.client()
 	if err != nil {
@@ -253,7 +253,7 @@ func (e *env) registry(url string) (*sr.Client, error) {
 	return registry, nil
 }
 
-// addToken gives a request the access token with which the mechanism OAUTHBEARER would log in now.
+// addToken sets the Authorization header of r to the current access token of the OAUTHBEARER mechanism.
 func addToken(r *http.Request, mechanism sasl.Mechanism) error {
 	_, first, err := mechanism.Authenticate(r.Context(), r.URL.Host)
 	for pair := range strings.SplitSeq(string(first), "\x01") { // RFC 7628

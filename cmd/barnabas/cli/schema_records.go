@@ -103,7 +103,8 @@ func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), s
 	}
 }
 
-// schemaWriter turns the keys and values of produce from JSON into the formats of their schemas. The zero value changes nothing.
+// schemaWriter encodes the JSON keys and values that `produce` reads, using their schemas. The zero value leaves records
+// unchanged.
 type schemaWriter struct {
 	url                    string
 	keySchema, valueSchema string // as the flags name them
@@ -119,7 +120,7 @@ func (w *schemaWriter) flags(f *flagSet) {
 	registryFlag(f, &w.url)
 }
 
-// open gets the schemas that the flags name.
+// open fetches the schemas that the flags name from the registry.
 func (w *schemaWriter) open(e *env, topic string) error {
 	if w.valueSchema == "" && w.message != "" || w.valueSchema == "" && w.keySchema == "" && w.url != "" {
 		return badUsage("--message and --registry need a schema: --value-schema latest, for example")
@@ -164,7 +165,7 @@ func (w *schemaWriter) encode(r *kgo.Record) (err error) {
 	return nil
 }
 
-// takeJSON gives a record the keyJson and the valueJson of a line, for the parts that have a schema.
+// takeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
 func (w *schemaWriter) takeJSON(r *kgo.Record, j *recordJSON) error {
 	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
 		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")

@@ -62,8 +62,8 @@ func milliseconds(n int64) time.Duration {
 	return time.Duration(min(n, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 }
 
-// createToken creates a delegation token; lifetimeMs -1 is the broker's maximum. Without owner
-// the token belongs to the caller's principal.
+// createToken creates a delegation token. A lifetimeMs of -1 means the broker's maximum. If owner is empty, the token
+// belongs to the caller's principal.
 func (a *admin) createToken(ctx context.Context, owner, renewers []kadm.Principal, lifetimeMs int64) (delegationToken, error) {
 	wanted := kadm.CreateDelegationToken{Renewers: renewers, MaxLifetime: milliseconds(lifetimeMs)}
 	if len(owner) > 0 {
@@ -228,11 +228,11 @@ func tokenExpireCommand() *command {
 	}
 }
 
-// tokenTime is a command that sets when a token ends.
+// tokenTime implements `token renew` and `token expire`, which both set the expiry time of a token.
 type tokenTime struct {
 	flag, usage string
 	set         func(a *admin, ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error)
-	otherwise   string // printed if no duration is given; "": the time at which the token ends
+	otherwise   string // printed instead of the expiry time if no duration is given; may be empty
 
 	hmac   tokenHMAC
 	period time.Duration

@@ -36,7 +36,7 @@ type topSample struct {
 
 type topTopic struct {
 	Topic   string  `json:"topic"`
-	Records int64   `json:"records"` // between the first and the last offset
+	Records int64   `json:"records"` // log end offset minus log start offset, summed over the partitions
 	Rate    float64 `json:"recordsPerSecond"`
 }
 
@@ -64,7 +64,7 @@ func topCommand() *command {
 	}
 }
 
-// top shows samples until it has shown enough of them, or is interrupted.
+// top prints a sample every interval, until it is interrupted or has printed the requested number (0 means no limit).
 func (e *env) top(interval time.Duration, times int) error {
 	var before *topSample
 	for n := 1; ; n++ {
@@ -87,7 +87,7 @@ func (e *env) top(interval time.Duration, times int) error {
 		select {
 		case <-e.ctx.Done():
 			return nil
-		case <-time.After(max(interval, 5*time.Since(began)) - time.Since(began)): // at most a fifth of the time is spent asking
+		case <-time.After(max(interval, 5*time.Since(began)) - time.Since(began)): // spend at most a fifth of the time on requests
 		}
 	}
 }
@@ -196,7 +196,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 	return err
 }
 
-// cutLines cuts a text to what a terminal shows.
+// cutLines truncates text to the given number of lines and columns.
 func cutLines(text string, lines, columns int) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {

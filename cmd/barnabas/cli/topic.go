@@ -155,7 +155,7 @@ func (a *admin) createTopics(ctx context.Context, names []string, partitions, re
 	return resp.Topics, nil
 }
 
-// addPartitions asks for a higher number of partitions, and returns the answer about each topic.
+// addPartitions sends a CreatePartitions request and returns the result for each topic.
 func (a *admin) addPartitions(ctx context.Context, names []string, partitions int32, assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis, req.ValidateOnly = a.timeoutMs, validateOnly
@@ -308,7 +308,7 @@ func topicDeleteCommand() *command {
 	}
 }
 
-// count writes "1 partition", "2 partitions".
+// count formats a number with a noun in singular or plural: "1 partition", "2 partitions".
 func count(n int, what string) string {
 	s := strconv.Itoa(n) + " " + what
 	if n != 1 {

@@ -16,7 +16,7 @@ type topicDescription struct {
 	Internal          bool                   `json:"internal"`
 	ReplicationFactor int                    `json:"replicationFactor"`
 	SizeBytes         int64                  `json:"sizeBytes"` // of all replicas; -1 if not known
-	Configs           map[string]string      `json:"configs"`   // those that differ from the broker's
+	Configs           map[string]string      `json:"configs"`   // topic-level overrides only
 	Partitions        []partitionDescription `json:"partitions"`
 }
 
@@ -61,8 +61,8 @@ func topicDescribeCommand() *command {
 	}
 }
 
-// describeTopics gathers what metadata, configs and log directories say. Sizes stay
-// unknown where the log directories may not be read.
+// describeTopics combines the metadata, settings and sizes of topics. Sizes remain unknown if the user may not describe log
+// directories.
 func (a *admin) describeTopics(ctx context.Context, names []string) ([]topicDescription, error) {
 	m, err := a.topics(ctx, names...)
 	if err != nil {

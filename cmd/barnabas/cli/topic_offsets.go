@@ -127,8 +127,8 @@ func (a *admin) offsetsAt(ctx context.Context, at string, names []string) (kadm.
 	return listed, failed(err, "cannot list offsets")
 }
 
-// The library's functions return an error for the whole listing if one partition has no leader. The
-// functions below return the error for that partition and the offsets of the others.
+// The List*Offsets methods of kadm fail the whole listing if one partition has no leader. The methods below override them:
+// they return an error for that partition, and the offsets of the other partitions.
 
 func (a *admin) ListStartOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
 	return withErrors(a.Client.ListStartOffsets(ctx, topics...))
@@ -238,8 +238,8 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 		if at == "" {
 			at = "latest"
 		}
-		// If every record is older than the time, its offset is the log end offset, which may grow
-		// between these two requests. The lower of the two answers is used.
+		// If every record is older than the given time, the lookup by time returns the log end offset, which may by then
+		// include newer records. So read the log end offset first, and use the lower of the two offsets.
 		end, err := a.ListEndOffsets(ctx, topic)
 		if err != nil {
 			return failed(err, "cannot list offsets")

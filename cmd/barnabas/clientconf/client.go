@@ -37,8 +37,7 @@ type Options struct {
 	Getenv func(string) string // os.Getenv
 }
 
-// knownKeys are the keys that have an effect here. The other keys in a client's file
-// are not about connections.
+// knownKeys lists the client properties that this package uses. All other properties are ignored.
 var knownKeys = []string{"bootstrap.servers", "client.id", "request.timeout.ms", "security.protocol", "sasl.mechanism",
 	"sasl.jaas.config", "sasl.kerberos.service.name", "sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.scope", "sasl.oauthbearer.header.urlencode",
 	"ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
@@ -54,7 +53,7 @@ type reader struct {
 	getenv func(string) string
 }
 
-// Load reads a properties file and then more properties, which take precedence.
+// Load builds a Client from the properties file at path, if any, and the properties in more, which take precedence.
 func Load(path string, more []config.Property, o Options) (*Client, error) {
 	var props []config.Property
 	if path != "" {
@@ -144,7 +143,7 @@ func (r *reader) tls(c *Client) (err error) {
 	return err
 }
 
-// Kgo is the settings for franz-go's client.
+// Kgo returns the settings as options for a franz-go client.
 func (c *Client) Kgo() []kgo.Opt {
 	var opts []kgo.Opt
 	if c.Dial != nil {

@@ -102,7 +102,8 @@ func (x *examination) controller(ctx context.Context, dialer *interbroker.Dialer
 	}
 }
 
-// connect opens a connection to a controller, which proves that both have the same secret, and closes it.
+// connect opens a connection to a controller and closes it. Success proves that the controller accepts this node's
+// credentials.
 func connect(ctx context.Context, dialer *interbroker.Dialer, address string) error {
 	conn, err := dialer.Dial(ctx, address)
 	if err != nil {

@@ -20,12 +20,12 @@ import (
 // Options of an examination.
 type Options struct {
 	Load    config.Options // how to load the configuration
-	Offline bool           // ask no other machine: no KDC, no issuer, no name server
+	Offline bool           // skip the checks that contact other machines: KDC, token issuer, name server
 	Import  bool           // the broker would be started with --import, to convert Apache Kafka's directories
 	System  System
 }
 
-// examination is one run.
+// examination holds the state of one call of Examine.
 type examination struct {
 	o Options
 	s System
@@ -36,7 +36,7 @@ type examination struct {
 	running  bool   // a broker, possibly this one, already runs on the port of a listener
 }
 
-// Examine looks at a configuration.
+// Examine runs all checks and returns the report.
 func Examine(ctx context.Context, o Options) *Report {
 	x := &examination{o: o, s: o.System}
 	x.Checks, x.Clients = []Check{}, []Client{}
@@ -265,7 +265,7 @@ func (x *examination) existing(dir string) string {
 	return dir
 }
 
-// wantedFiles is what Apache recommends for a broker.
+// wantedFiles is the limit on open files that Apache Kafka recommends for a broker.
 const wantedFiles = 100_000
 
 func (x *examination) limits() {

@@ -48,7 +48,7 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	x.add("listener", OK, "", "%s: %s", key, address(l))
 }
 
-// hasMechanism reports whether a listener has one of some SASL mechanisms.
+// hasMechanism reports whether any broker listener enables one of the named SASL mechanisms.
 func (x *examination) hasMechanism(names ...string) bool {
 	return slices.ContainsFunc(x.c.Broker().Listeners, func(l config.Listener) bool {
 		mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")

@@ -13,9 +13,9 @@ type Status string
 // The statuses.
 const (
 	OK      Status = "ok"
-	Warning Status = "warning" // the broker runs, and something is unsafe or unwise
+	Warning Status = "warning" // the broker would run, but something is unsafe or unwise
 	Problem Status = "problem" // the broker does not start, or clients cannot use it
-	Skipped Status = "skipped" // not looked at
+	Skipped Status = "skipped" // the check was not run
 )
 
 // Check is the result of one check.
@@ -36,7 +36,7 @@ type Client struct {
 	Properties       string   `json:"properties"`                  // for Java's clients
 }
 
-// Report is all that was found.
+// Report holds the results of all checks, and the settings that clients need.
 type Report struct {
 	Checks  []Check  `json:"checks"`
 	Clients []Client `json:"clients"`

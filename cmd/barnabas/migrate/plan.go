@@ -28,10 +28,11 @@ func isListening(ctx context.Context, b *metadata.Broker) bool {
 	return true
 }
 
-// replicas counts the replicas of one broker: all, those in sync, and those of partitions without another replica.
+// replicas counts the replicas on one broker: in total, those that are in sync, and those that are the only replica of their
+// partition.
 type replicas struct{ all, inSync, alone int }
 
-// planOf describes the cluster and its next step, and reports whether that can be done now.
+// planOf describes the state of the migration and its next step, and reports whether that step can be taken now.
 func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.Context, *metadata.Broker) bool) (text string, isReady bool) {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s\n", summary(m))
@@ -127,7 +128,7 @@ func yes(is bool) string {
 	return "no"
 }
 
-// summary is what the cluster has, in one line.
+// summary returns one line that counts the cluster's topics, users, ACLs, quotas and tokens.
 func summary(m *zkstore.Metadata) string {
 	acls, users, quotas, tokens := 0, map[string]bool{}, 0, 0
 	for range m.Image.ACLs() {

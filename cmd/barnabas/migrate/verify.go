@@ -19,7 +19,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// verify compares the metadata in ZooKeeper with the answers of the brokers. It turns both into lines of text.
+// verify compares the metadata in ZooKeeper with the metadata that the running brokers report. It renders both as lines of
+// text and prints the lines that differ.
 func (c *command) verify(ctx context.Context) error {
 	m, err := c.read(ctx)
 	if err != nil {
@@ -84,7 +85,7 @@ const (
 	quotaLine     = "quota of %s, %s=%g"
 )
 
-// describe returns lines with the metadata that clients can ask for. Passwords are not part of it.
+// describe renders the metadata that is visible to clients as sorted lines of text. It leaves out passwords.
 func describe(m *metadata.Image) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	for t := range m.Topics() {

@@ -43,7 +43,7 @@ func (r *Result) SecurityProtocol() string {
 	return name
 }
 
-// String is a sentence for a person.
+// String describes the server as a sentence without a subject, such as "expects security.protocol=SSL".
 func (r *Result) String() string {
 	if !r.Kafka && !r.TLS {
 		return "does not speak Kafka's protocol"
@@ -66,7 +66,7 @@ func (r *Result) String() string {
 // answerMaxBytes is much larger than any response to the requests that the probe sends.
 const answerMaxBytes = 1 << 20
 
-// Ask finds out what listens on the address. An error means that nothing does, or that ctx ended.
+// Ask probes the address, first without TLS and then with it. It returns an error only if it cannot connect or ctx ends.
 func Ask(ctx context.Context, address string) (Result, error) {
 	var r Result
 	if err := attempt(ctx, address, false, &r); err != nil || r.Kafka {
@@ -79,8 +79,8 @@ func Ask(ctx context.Context, address string) (Result, error) {
 // patience limits one attempt, because a server for another protocol may never answer.
 const patience = 3 * time.Second
 
-// attempt connects once. Only a failed connect is an error; a conversation that fails
-// leaves the result as it is.
+// attempt connects once and records its findings in r. It returns an error only if it cannot connect; a failed handshake or
+// request is not an error.
 func attempt(ctx context.Context, address string, useTLS bool, r *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -118,8 +118,8 @@ func attempt(ctx context.Context, address string, useTLS bool, r *Result) error 
 	return nil
 }
 
-// converse asks for ApiVersions and then for a SASL mechanism that does not exist. A listener
-// with SASL answers with the list of its mechanisms, any other with the error that it has no SASL.
+// converse sends ApiVersions, and then a SaslHandshake for a mechanism that does not exist. A SASL listener responds with
+// the list of its mechanisms; any other listener responds with a different error.
 func (r *Result) converse(c net.Conn) error {
 	in := bufio.NewReader(c)
 	var versions kmsg.ApiVersionsResponse

@@ -28,10 +28,10 @@ const (
 	Shares                     // __share_group_state
 	Metadata                   // __cluster_metadata
 	Control                    // control records in __cluster_metadata
-	member                     // what members of a classic group send to each other
+	member                     // subscriptions and assignments of the members of a classic group
 )
 
-// id names a message: the key of a record of some type, or its value.
+// id identifies a message definition: the key or the value of one record type.
 type id struct {
 	family Family
 	kind   int16
@@ -59,7 +59,7 @@ func Append(dst []byte, family Family, kind int16, key bool, version int16, b []
 	return out, nil
 }
 
-// MetadataName is a type of metadata records as Apache Kafka shows it: TOPIC_RECORD.
+// MetadataName returns the name of a metadata record type as Apache Kafka prints it, such as TOPIC_RECORD.
 func MetadataName(kind int16) string {
 	var s strings.Builder
 	for i, c := range records[id{Metadata, kind, false}].Name {
@@ -71,11 +71,11 @@ func MetadataName(kind int16) string {
 	return s.String()
 }
 
-// writer reads a message of one version and writes it.
+// writer decodes a message of one version and writes it as JSON.
 type writer struct {
 	version  int16
 	flexible bool
-	err      error // of a tagged field
+	err      error // first error in decoding a tagged field
 	// fromConsumers is true if the classic group has the protocol type "consumer", so that the subscriptions and assignments
 	// of its members can be decoded.
 	fromConsumers bool

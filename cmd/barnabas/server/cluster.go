@@ -34,7 +34,7 @@ type cluster struct {
 	access   *controllerAccess
 }
 
-// close ends the network and what belongs to it.
+// close closes the network, and stops the authentication and authorization of the controller listener.
 func (c *cluster) close() error {
 	if c.security != nil {
 		c.security.Close()
@@ -43,8 +43,8 @@ func (c *cluster) close() error {
 	return c.network.Close()
 }
 
-// laterStore is the metadata store for the controller listener. The listener opens before there is a store. Users
-// whose credentials are in the metadata can log in only once this node has the metadata.
+// laterStore stands in for the metadata store, which opens later than the controller listener that needs it. Until the store
+// is set, the metadata appears empty, so users whose credentials are in the metadata cannot log in yet.
 type laterStore struct {
 	atomic.Pointer[raftstore.Store]
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// resolver has the methods of [net.Resolver] that find the full name.
+// resolver is the subset of [net.Resolver] that is needed to find the fully qualified host name.
 type resolver interface {
 	LookupHost(ctx context.Context, host string) ([]string, error)
 	LookupAddr(ctx context.Context, address string) ([]string, error)

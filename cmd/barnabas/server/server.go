@@ -39,8 +39,8 @@ type Options struct {
 	// Forming is called every ten seconds once this node has been waiting a while for the other controllers of a new
 	// cluster. It may be nil.
 	Forming func()
-	// Loggers has the levels of Logger and of the loggers of each package; nil makes a new
-	// one. If it is set, Logger must not filter by level, or must be the registry's root.
+	// Loggers holds the log levels of Logger and of each package's logger. If it is nil, Open creates a registry. If it is
+	// set, Logger must either not filter by level, or be the registry's root logger.
 	Loggers *loggers.Registry
 	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *wire.Request, handle func(*wire.Request))
@@ -52,7 +52,7 @@ type Options struct {
 	NoSync bool
 }
 
-// Server is a running broker with everything under it.
+// Server is a running broker, together with its logs and its metadata store.
 type Server struct {
 	logger  *slog.Logger
 	forming func()
@@ -70,7 +70,7 @@ type Server struct {
 	producerState *log.ProducerStateConfig // read by all logs
 }
 
-// Open starts a broker. It returns when clients are served.
+// Open starts a broker and returns once it serves clients.
 func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -225,7 +225,7 @@ func (s *Server) directoryID() protocol.UUID {
 	return protocol.NewUUID()
 }
 
-// cleanerOptions are those of compaction, nil if log.cleaner.enable=false.
+// cleanerOptions returns the options of the log cleaner, or nil if log.cleaner.enable=false.
 func cleanerOptions(b *config.Broker, logger *slog.Logger) *log.CleanerOptions {
 	if !b.Cleaner.Enable {
 		return nil
@@ -270,7 +270,7 @@ func (s *Server) fail(err error) {
 	}
 }
 
-// Broker is the broker that runs, nil on a node that only keeps the metadata.
+// Broker returns the running broker, or nil on a node that is only a controller.
 func (s *Server) Broker() *broker.Broker { return s.broker }
 
 // Store returns the metadata store.

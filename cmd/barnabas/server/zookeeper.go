@@ -47,7 +47,7 @@ func zooKeeperOptions(c *config.Config, logger *slog.Logger) (zkstore.Options, e
 	}, nil
 }
 
-// passwordEncoder encrypts the passwords among the dynamic settings as password.encoder.* say.
+// passwordEncoder returns the encoder for passwords in dynamic settings, as configured by password.encoder.*.
 func passwordEncoder(c *config.Config) zkstore.PasswordEncoder {
 	text := func(key string) string {
 		value, _ := c.Value("password.encoder." + key)
@@ -67,7 +67,7 @@ func passwordEncoder(c *config.Config) zkstore.PasswordEncoder {
 	}
 }
 
-// drawNodeID gets an id from ZooKeeper for a broker that has none.
+// drawNodeID allocates a broker id in ZooKeeper, for a broker that has none.
 func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int32, error) {
 	options, err := zooKeeperOptions(c, logger)
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package storage is kafka-storage.sh: it prepares data directories before the first start, so
-// that they belong to a cluster whose id is known. Barnabas does not need it; scripts and images
-// call it.
+// Package storage implements kafka-storage.sh, which writes a given cluster id into the data directories before the first
+// start. Barnabas does not need this step, but existing scripts and container images call the tool.
 package storage
 
 import (

@@ -64,7 +64,8 @@ func Run(args []string, stdin *os.File, stdout, stderr io.Writer) int {
 
 var errHelp = errors.New("help")
 
-// foreign are keys that would make the broker use data or servers that are not its own.
+// foreign lists the settings that cannot be overridden, because the test broker would then use existing data or join another
+// cluster.
 var foreign = map[string]bool{"log.dir": true, "log.dirs": true, "metadata.log.dir": true, "zookeeper.connect": true,
 	"process.roles": true, "controller.quorum.voters": true, "controller.quorum.bootstrap.servers": true}
 
@@ -94,7 +95,7 @@ func parse(args []string) (overrides []string, err error) {
 	return overrides, nil
 }
 
-// run runs a broker until ctx or the process that needs it ends.
+// run runs a broker until ctx ends, standard input is closed, or the parent process exits.
 func run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
