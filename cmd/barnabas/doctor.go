@@ -18,8 +18,8 @@ Check the configuration, the network, certificates and data directories, and sho
 Nothing is changed. The exit code is 1 if the broker would not start or clients could not use it.
 
 Flags:
-` + configFlags + `      --offline               ask no other machine: no name server, KDC or token issuer
-  -o, --output table|json     how results are shown
+` + configFlags + `      --offline               skip checks that contact a name server, KDC or token issuer
+  -o, --output table|json     output format
   -h, --help                  show this help
 `
 

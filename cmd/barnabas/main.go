@@ -83,11 +83,11 @@ func run(args []string, stdout, stderr io.Writer) int {
 const usage = `Usage: barnabas COMMAND
 
   barnabas start               start a broker; this is also what barnabas without a command does
-  barnabas doctor              check what would go wrong at a start, and show what clients need
+  barnabas doctor              check a broker's configuration before starting it, and show what clients need
   barnabas migrate             move a cluster of Apache Kafka on ZooKeeper to Barnabas, and away from ZooKeeper
   barnabas dev-cluster         run three brokers on this machine, to try a cluster
   barnabas test-broker         run a broker for the tests of an application, in any language
-  barnabas debug bundle        collect in one file what a stranger needs to help
+  barnabas debug bundle        collect diagnostic data in one file, for a bug report
   barnabas version             show the version
 `
 

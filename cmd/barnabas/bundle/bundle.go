@@ -27,14 +27,14 @@ import (
 
 const usage = `Usage: barnabas debug bundle [server.properties] [flags]
 
-Collect what a stranger needs to help, in one file: the node's configuration, the state of the cluster, metrics, the newest
-lines of the log, and what the process does just now. Run it on the broker's machine, as the broker's user or root. Passwords
-and records are left out; names of topics, groups and users, and addresses are not.
+Collect diagnostic data in one file: the node's configuration, the state of the cluster, metrics, the newest
+lines of the log, and profiles of the process. Run it on the broker's machine, as the broker's user or root. Passwords
+and records are left out; names of topics, groups and users, and addresses are included.
 
 Flags:
-      --log FILE              a log file of the broker; may be repeated. Default: the journal of the service barnabas
-      --bootstrap-server LIST ask the cluster here, as BARNABAS_COMMAND_CONFIG says; default: as the broker itself logs in
-  -f, --file FILE             write to this file; default: barnabas-debug-TIME.tar.gz. It must not exist yet
+      --log FILE              a log file of the broker; may be repeated (default: the journal of barnabas.service)
+      --bootstrap-server LIST connect to these brokers, with $BARNABAS_COMMAND_CONFIG (default: log in as this broker)
+  -f, --file FILE             write to this file, which must not exist (default: barnabas-debug-TIME.tar.gz)
   -h, --help                  show this help
 `
 

@@ -66,12 +66,12 @@ const anyPatterns = "literal|prefixed|any|match"
 func aclListCommand() *command {
 	var o aclOptions
 	return &command{
-		name: "list", summary: "List ACLs: all, those of resources, or those of principals",
+		name: "list", summary: "List ACLs, optionally only those of given resources or principals",
 		detail: `
---resource-pattern-type match finds all ACLs that cover a name: its own, those of prefixes of it, and those of *.`,
+--resource-pattern-type match finds all ACLs that apply to a name: literal, prefixed and wildcard (*) ones.`,
 		flags: func(f *flagSet) {
 			o.resourceFlags(f, anyPatterns)
-			f.strings(&o.principals, "principal", 0, "PRINCIPAL", "only ACLs that are written for this principal; may be repeated")
+			f.strings(&o.principals, "principal", 0, "PRINCIPAL", "only ACLs that name this principal; may be repeated")
 		},
 		run: func(e *env, _ []string) error {
 			p, err := o.patternType(false)
@@ -173,12 +173,13 @@ func aclDeleteCommand() *command {
 	var o aclOptions
 	return &command{
 		name: "delete", summary: "Delete ACLs", detail: `
-With --allow-principal or --deny-principal it deletes the very ACLs that the same flags create; with --principal all
-that are written for that principal; otherwise all ACLs of the resources. It shows them and asks, unless --force is given.`,
+With --allow-principal or --deny-principal, it deletes exactly the ACLs that "acl create" creates with the same flags.
+With --principal, it deletes the ACLs that name that principal. Otherwise it deletes all ACLs of the given resources. It
+lists the ACLs and asks for confirmation, unless --force is given.`,
 		flags: func(f *flagSet) {
 			o.principalFlags(f)
 			o.resourceFlags(f, anyPatterns)
-			f.strings(&o.principals, "principal", 0, "PRINCIPAL", "all ACLs that are written for this principal; may be repeated")
+			f.strings(&o.principals, "principal", 0, "PRINCIPAL", "delete the ACLs that name this principal; may be repeated")
 			f.bool(&o.force, "force", 0, "do not ask for confirmation")
 		},
 		run: func(e *env, _ []string) error {

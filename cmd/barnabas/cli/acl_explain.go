@@ -21,11 +21,10 @@ func aclExplainCommand() *command {
 		name: "explain", args: "PRINCIPAL OPERATION RESOURCE", minArgs: 3, maxArgs: 3,
 		summary: "Show whether an operation is allowed, which ACL decides, and which command would allow it",
 		detail: `
-PRINCIPAL is User:alice. RESOURCE is topic:NAME, group:NAME, transactional-id:ID, delegation-token:ID, user:PRINCIPAL or
-cluster, or as the broker's log writes it, Topic:LITERAL:NAME. Without --host the answer is for an address that no ACL
-names. It is worked out from the ACLs: no request is made as the principal. As with Apache, brokers do not show
-super.users and allow.everyone.if.no.acl.found; they count if --config names the broker's file.
-
+PRINCIPAL has the form User:alice. RESOURCE is topic:NAME, group:NAME, transactional-id:ID, delegation-token:ID,
+user:PRINCIPAL or cluster; the form in the broker's log, Topic:LITERAL:NAME, works too. Without --host, ACLs for
+specific hosts do not apply. The answer is computed from the ACLs; no request is sent as the principal. Brokers do not
+reveal super.users and allow.everyone.if.no.acl.found, so pass --config to take them into account.
 For example:
   barnabas acl explain User:alice Read topic:orders --host 10.0.0.1`,
 		complete: []string{"", strings.Join(operationNames()[1:], "|"), "topic:|group:|cluster|transactional-id:|delegation-token:|user:"},

@@ -16,13 +16,12 @@ func aclLintCommand() *command {
 	return &command{
 		name: "lint", summary: "Find ACLs that have no effect, or allow more than intended",
 		detail: `
-It finds ACLs that can never match, that another one makes pointless, that are wider than anybody is likely to mean, that deny
-only half, that lack a second one, or that are for topics that do not exist. It exits with 4 if it has found something.
-
-Which ACLs have never decided anything is known only to the broker itself: --admin names its administration port
-(barnabas.admin.listener), which has to be asked on the broker's own machine. That counts from the broker's start.`,
+It reports ACLs that can never match, are made redundant by another ACL, are probably too broad, deny only part of an
+access, need a second ACL to work, or name topics that do not exist. The exit code is 4 if it finds any.
+With --admin it also reports ACLs that have decided no request since the broker started. Give the address of the
+broker's administration port (barnabas.admin.listener), and run the command on the broker's machine.`,
 		flags: func(f *flagSet) {
-			f.string(&adminURL, "admin", 0, "HOST:PORT", "also report ACLs that this broker has never used")
+			f.string(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
 		},
 		run: func(e *env, _ []string) error {
 			return e.asking(func(ctx context.Context, a *admin) error {

@@ -22,9 +22,9 @@ type aclOptions struct {
 
 // resourceFlags adds the flags that name resources.
 func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
-	f.strings(&o.topics, "topic", 0, "NAME", "a topic; * is all of them; may be repeated, as the next ones")
+	f.strings(&o.topics, "topic", 0, "NAME", "a topic, or * for all topics; may be repeated")
 	f.completes("topic")
-	f.strings(&o.groups, "group", 0, "NAME", "a consumer group")
+	f.strings(&o.groups, "group", 0, "NAME", "a consumer group; may be repeated")
 	f.completes("group")
 	f.bool(&o.cluster, "cluster", 0, "the cluster")
 	f.strings(&o.transactionalIDs, "transactional-id", 0, "ID", "a transactional id")
@@ -36,15 +36,15 @@ func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
 
 // principalFlags adds the flags for principals, hosts and operations.
 func (o *aclOptions) principalFlags(f *flagSet) {
-	f.strings(&o.operations, "operation", 0, "OPERATION", "Read, Write, Create, Delete, Alter, Describe, ...; All if not given; may be repeated, as the next ones")
+	f.strings(&o.operations, "operation", 0, "OPERATION", "Read, Write, Create, Delete, Alter, Describe, ...; may be repeated (default: All)")
 	f.completes(strings.Join(operationNames(), "|"))
-	f.strings(&o.allowPrincipals, "allow-principal", 0, "PRINCIPAL", "principal that is allowed: User:alice, or User:* for all")
-	f.strings(&o.denyPrincipals, "deny-principal", 0, "PRINCIPAL", "principal that is denied")
-	f.strings(&o.allowHosts, "allow-host", 0, "ADDRESS", "address or network (10.0.0.0/8) that is allowed; default: *")
-	f.strings(&o.denyHosts, "deny-host", 0, "ADDRESS", "address or network that is denied; default: *")
+	f.strings(&o.allowPrincipals, "allow-principal", 0, "PRINCIPAL", "principal to allow: User:alice, or User:* for all; may be repeated")
+	f.strings(&o.denyPrincipals, "deny-principal", 0, "PRINCIPAL", "principal to deny; may be repeated")
+	f.strings(&o.allowHosts, "allow-host", 0, "ADDRESS", "address or network (10.0.0.0/8) to allow; may be repeated (default: *)")
+	f.strings(&o.denyHosts, "deny-host", 0, "ADDRESS", "address or network to deny; may be repeated (default: *)")
 	f.bool(&o.producer, "producer", 0, "what a producer needs: Write, Describe, Create on the topics, Write and Describe on the transactional ids")
 	f.bool(&o.consumer, "consumer", 0, "what a consumer needs: Read and Describe on the topics, Read on the groups")
-	f.bool(&o.idempotent, "idempotent", 0, "with --producer: IdempotentWrite on the cluster, which only brokers before 2.8 ask for")
+	f.bool(&o.idempotent, "idempotent", 0, "with --producer: add IdempotentWrite on the cluster, needed before Kafka 2.8")
 }
 
 func operationNames() (names []string) {

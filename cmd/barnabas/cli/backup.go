@@ -71,9 +71,9 @@ func backupCommand() *command {
 	return &command{
 		name: "backup", args: "DIR [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "save the metadata of a cluster, and the records of chosen topics, in a directory",
 		detail: `
-It saves all topics with their settings, the ACLs, the quotas and the settings for all brokers. Of each TOPIC, a name or a pattern such as 'orders*', it
-also saves the committed records and the offsets of consumer groups. Topics are read one after the other while clients go on. Passwords cannot be saved.
-DIR has to be new or empty.`,
+It saves all topics with their settings, the ACLs, the quotas and the cluster-wide broker settings. For each TOPIC,
+which is a name or a pattern such as 'orders*', it also saves the committed records and the consumer group offsets.
+Topics are read one after another while clients keep running. Passwords cannot be saved. DIR must be new or empty.`,
 		complete: []string{"", "topic"},
 		run:      func(e *env, args []string) error { return e.backup(args[0], args[1:]) },
 	}

@@ -23,8 +23,8 @@ func certCommand() *command {
 }
 
 const certDetail = `
-The authority is for development and tests: its key lies unprotected in the directory. A program that can read it can
-act as any client and any broker.`
+This certificate authority is only for development and tests: its key is stored unencrypted in the directory. Any
+program that can read the key can impersonate any client or broker.`
 
 // Names of the files in a certificate directory.
 const (
@@ -44,7 +44,7 @@ type certDir struct {
 }
 
 func (d *certDir) flags(f *flagSet) {
-	f.string(&d.dir, "dir", 'd', "DIR", "where the files are; "+defaultCADir+" if not given")
+	f.string(&d.dir, "dir", 'd', "DIR", "directory of the certificate files (default: "+defaultCADir+")")
 	f.bool(&d.force, "force", 0, "overwrite existing files")
 }
 
@@ -110,10 +110,10 @@ func certCACommand() *command {
 	name := caDefaultName
 	return &command{
 		name: "ca", summary: "Make a certificate authority for development",
-		detail: certDetail + "\nIt writes ca.pem, which clients and brokers trust, the same as ca.p12 for older Java, ca-key.pem, and password.txt, the password of\nall PKCS12 stores.",
+		detail: certDetail + "\nIt writes ca.pem (the certificate that clients and brokers trust), ca.p12 (the same for older Java clients),\nca-key.pem (the key) and password.txt (the password of all PKCS12 stores).",
 		flags: func(f *flagSet) {
 			d.flags(f)
-			f.string(&name, "name", 0, "NAME", "the authority's common name; "+caDefaultName+" if not given")
+			f.string(&name, "name", 0, "NAME", "the authority's common name (default: "+caDefaultName+")")
 		},
 		run: func(e *env, _ []string) error {
 			if _, err := d.makeAuthority(name); err != nil {
@@ -165,8 +165,8 @@ type certFlags struct {
 
 func (c *certFlags) flags(f *flagSet) {
 	c.certDir.flags(f)
-	f.int32(&c.days, "days", 0, "N", "days of validity; default: 365")
-	f.string(&c.organization, "organization", 0, "NAME", "O of its subject")
+	f.int32(&c.days, "days", 0, "N", "days for which the certificate is valid (default: 365)")
+	f.string(&c.organization, "organization", 0, "NAME", "organization (O) in the certificate's subject")
 }
 
 // issue creates a certificate and writes it, with its key and chain, to two files: NAME.pem, and NAME.p12 for older Java
@@ -214,10 +214,10 @@ func certServerCommand() *command {
 	name := ""
 	return &command{
 		name: "server", args: "HOST...", minArgs: 1, maxArgs: -1, summary: "Make a broker's certificate",
-		detail: certDetail + "\nHOSTs are all names and addresses that clients connect to, the advertised ones among them; the first is the common name. The files are\nnamed after it, or by --name: NAME.pem and NAME.p12, and NAME.properties, the lines for the broker's server.properties.",
+		detail: certDetail + "\nList every name and address that clients connect to, including the advertised ones. The first HOST is the common name.\nIt writes NAME.pem, NAME.p12 and NAME.properties, which has the lines to add to the broker's server.properties.",
 		flags: func(f *flagSet) {
 			c.flags(f)
-			f.string(&name, "name", 0, "NAME", "of the files, if not the first host")
+			f.string(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
 		},
 		run: func(e *env, args []string) error {
 			file := args[0]
@@ -292,7 +292,7 @@ func certShowCommand() *command {
 	variable, file := "", ""
 	return &command{
 		name: "show", args: "FILE", minArgs: 1, maxArgs: 1, summary: "Show the certificates of a PEM, PKCS12 or JKS store",
-		detail: "\nSUBJECT is spelled as ssl.principal.mapping.rules see it.",
+		detail: "\nSUBJECT is shown in the form that ssl.principal.mapping.rules are matched against.",
 		flags: func(f *flagSet) {
 			f.string(&file, "password-file", 0, "FILE", "read the store's password from this file")
 			f.string(&variable, "password-env", 0, "NAME", "read the store's password from this environment variable")

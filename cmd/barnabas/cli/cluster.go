@@ -248,7 +248,7 @@ func clusterAPIVersionsCommand() *command {
 	return &command{
 		name: "api-versions", summary: "Show the APIs of a broker and their versions",
 		flags: func(f *flagSet) {
-			f.int32(&broker, "broker", 0, "ID", "id of the broker to ask; default: any")
+			f.int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
 		},
 		run: func(e *env, _ []string) error {
 			return e.asking(func(ctx context.Context, a *admin) error {

@@ -27,10 +27,10 @@ type election struct {
 func clusterElectCommand() *command {
 	var execute, unclean bool
 	return &command{
-		name: "elect", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Have the preferred leaders lead, or give up records so that a partition has a leader again",
+		name: "elect", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Elect preferred leaders, or out-of-sync leaders for offline partitions",
 		detail: `
-Without --execute it only shows what it would do. --unclean is for partitions that are offline because every replica in sync is lost
-for good: a replica that was behind becomes the leader, and the records that it does not have are gone.`,
+Without --execute it only shows what it would do. Use --unclean for partitions that are offline because all in-sync
+replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.`,
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
 			f.bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")

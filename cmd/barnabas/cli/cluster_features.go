@@ -24,11 +24,11 @@ func clusterFeaturesCommand() *command {
 	return &command{
 		name: "features", args: "[FEATURE=LEVEL...]", maxArgs: -1, summary: "Raise or lower the cluster's features after all nodes have been upgraded",
 		detail: `
-A new version of the program can be replaced by the one before as long as the features keep their levels. --latest raises each feature to
-the highest level that all brokers support. Without --execute the command asks the controller whether it would accept the change, and shows
-which levels could not be lowered again. 'barnabas cluster info' lists the levels.`,
+You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Without
+--execute, the command asks the controller to validate the change, and shows which levels cannot be lowered again.
+'barnabas cluster info' lists the current levels.`,
 		flags: func(f *flagSet) {
-			f.bool(&latest, "latest", 0, "the highest level that all brokers support, for each feature")
+			f.bool(&latest, "latest", 0, "raise each feature to the highest level that all brokers support")
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {

@@ -28,11 +28,11 @@ func clusterMoveLogsCommand() *command {
 		detail: "Without --execute it only shows what it would do.",
 		flags: func(f *flagSet) {
 			f.string(&from, "from", 0, "DIR", "log directory to empty")
-			f.string(&to, "to", 0, "DIR", "log directory that gets the replicas; it is one of the broker's log.dirs")
+			f.string(&to, "to", 0, "DIR", "destination log directory; must be in the broker's log.dirs")
 			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
 			f.completes("topic")
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.duration(&wait, "wait", 'w', "DURATION", "with --execute: wait so long until everything is moved; the exit code is 4 if it is not then")
+			f.duration(&wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 		},
 		run: func(e *env, args []string) error {
 			broker, err := brokerID(args[0])

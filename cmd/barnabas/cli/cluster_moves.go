@@ -29,8 +29,8 @@ type mover struct {
 
 func (m *mover) flags(f *flagSet) {
 	f.bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-	f.duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait so long until everything is copied; the exit code is 4 if it is not then")
-	f.add("rate", 0, "SIZE", "with --execute: each broker copies so much a second at most, such as 50MB, from now on; 0: no limit", func(text string) error {
+	f.duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
+	f.add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
 		rate, err := strconv.ParseInt(text, 10, 64)
 		ok := err == nil
 		if !ok {

@@ -40,15 +40,16 @@ func clusterPlanCommand() *command {
 	return &command{
 		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
 		detail: `
-It asks no broker. Clients connect to port 9092 of each host if it names none; controllers use the next port, and with --secure
-brokers connect to each other at the one after that. The directory holds the cluster's secrets, and with --secure a certificate
-authority and the administrator's password: keep it. With more hosts later, the command adds theirs and leaves all other files.`,
+The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
+and with --secure brokers connect to each other at PORT+2. Keep the output directory: it holds the cluster's secrets
+and, with --secure, a certificate authority and the administrator's password. If you run the command again with more
+hosts, it adds their files and leaves the existing ones unchanged.`,
 		flags: func(f *flagSet) {
-			f.string(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses of the machines, by which clients and the others reach them")
+			f.string(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
 			f.string(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
-			f.bool(&secure, "secure", 0, "TLS, passwords and ACLs")
-			f.string(&logDirs, "log-dirs", 0, "DIR,...", "where the machines keep data; "+logDirs+" if not given")
-			f.string(&out, "out", 0, "DIR", "directory to write to; "+defaultPlanDir+" if not given")
+			f.bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
+			f.string(&logDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+logDirs+")")
+			f.string(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
 		},
 		run: func(e *env, _ []string) error {
 			nodes, err := parsePlannedHosts(splitList(hosts), splitList(racks))

@@ -16,17 +16,18 @@ func clusterReassignCommand() *command {
 	return &command{
 		name: "reassign", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Give partitions more, fewer or other replicas",
 		detail: `
-Without --execute it only shows what it would do. -o json prints a plan for --from-file and for kafka-reassign-partitions.sh.
-New replicas go to the brokers that have the fewest, in different racks where there are some. Drained brokers get some only if they are named.`,
+Without --execute it only shows what it would do. -o json prints a plan for --from-file and for
+kafka-reassign-partitions.sh. New replicas go to the brokers that have the fewest, in different racks if possible.
+Drained brokers get replicas only if you name them.`,
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
-			f.bool(&o.allTopics, "all-topics", 0, "all topics, internal ones too")
-			f.int32(&o.replicas, "replicas", 'r', "N", "number of replicas to have")
-			f.string(&o.brokers, "brokers", 0, "1,2,3", "only these brokers may have the replicas")
+			f.bool(&o.allTopics, "all-topics", 0, "reassign all topics, including internal ones")
+			f.int32(&o.replicas, "replicas", 'r', "N", "new number of replicas per partition")
+			f.string(&o.brokers, "brokers", 0, "1,2,3", "place the replicas only on these brokers")
 			f.notEmpty()
-			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "brokers of each partition named, in order; the first is the preferred leader")
-			f.string(&o.file, "from-file", 0, "FILE", "to what a plan in JSON says; - is standard input")
-			f.bool(&o.cancel, "cancel", 0, "stop reassignments and go back to the replicas from before; of all topics if none is named")
+			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "brokers of each partition, as in 1:2 for one partition; the first is the preferred leader")
+			f.string(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
+			f.bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
 			m.flags(f)
 		},
 		run: func(e *env, topics []string) error {
@@ -297,10 +298,11 @@ func clusterDrainCommand() *command {
 	return &command{
 		name: "drain", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Move all replicas of brokers to the others, before they are removed",
 		detail: `
-Without --execute it only shows what it would do. A broker may be away for good: the copies are made from the replicas in sync.
-From then on drained brokers get no new replicas, until a command names them or "cluster balance --drained" gives them their share again.`,
+Without --execute it only shows what it would do. It also works for a broker that is permanently down, because data is
+copied from the in-sync replicas. A drained broker gets no new replicas until a command names it, or until you run
+"cluster balance --drained".`,
 		flags: func(f *flagSet) {
-			f.bool(&leaders, "leaders", 0, "let them keep their replicas, but lead nothing; `cluster balance --leaders` takes this back")
+			f.bool(&leaders, "leaders", 0, "move only leadership, not replicas; `cluster balance --leaders` undoes this")
 			m.flags(f)
 		},
 		run: func(e *env, args []string) error {
@@ -387,11 +389,11 @@ func clusterBalanceCommand() *command {
 	var m mover
 	var leaders, drained bool
 	return &command{
-		name: "balance", summary: "Spread replicas and leaders evenly over the brokers, new ones too",
-		detail: "Without --execute it only shows what it would do. First each topic is spread evenly, then the bytes, then the number of replicas, then the load: what producers have written in the last hour. No partition gets into fewer racks.",
+		name: "balance", summary: "Spread replicas and leaders evenly over all brokers, including new ones",
+		detail: "Without --execute it only shows what it would do. It balances each topic first, then disk usage, then replica counts,\nthen the load (what producers have written in the last hour).\nIt never reduces the number of racks that a partition spans.",
 		flags: func(f *flagSet) {
-			f.bool(&leaders, "leaders", 0, "only the leaders: nothing is copied")
-			f.bool(&drained, "drained", 0, "drained brokers get their share again")
+			f.bool(&leaders, "leaders", 0, "balance only the leaders; no data is copied")
+			f.bool(&drained, "drained", 0, "give replicas to drained brokers again")
 			m.flags(f)
 		},
 		run: func(e *env, _ []string) error {

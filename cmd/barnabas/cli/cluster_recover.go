@@ -17,13 +17,14 @@ import (
 func clusterRecoverCommand() *command {
 	var execute, rejoin bool
 	return &command{
-		name: "recover", args: "DIR", minArgs: 1, maxArgs: 1, summary: "Bring the metadata back from one stopped node after most voters were lost for good",
+		name: "recover", args: "DIR", minArgs: 1, maxArgs: 1, summary: "Recover the metadata from one stopped node after a majority of voters is permanently lost",
 		detail: `
-DIR is the node's metadata.log.dir or, without that, the first of its log.dirs. The node must be stopped; no other is asked.
-Without --execute the command only shows what there is and what may be lost. Run it on every node that is left, and recover
-the one with the highest term, then the highest entry. On all others run it with --rejoin before they are started again.`,
+DIR is the node's metadata.log.dir or, if that is not set, the first of its log.dirs. The node must be stopped; no other
+node is contacted. Without --execute, the command only shows the node's metadata and what may be lost. Run it that way
+on every remaining node, and recover the node with the highest term (in a tie, the highest entry). On all other nodes,
+run it with --rejoin before you start them again.`,
 		flags: func(f *flagSet) {
-			f.bool(&rejoin, "rejoin", 0, "forget this node's metadata instead, so that it joins the recovered cluster; its records stay")
+			f.bool(&rejoin, "rejoin", 0, "discard this node's metadata so that it joins the recovered cluster; records are kept")
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {

@@ -68,11 +68,11 @@ func clusterRemoveCommand() *command {
 	var execute bool
 	var wait time.Duration
 	return &command{
-		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Forget brokers or controllers that have been drained and stopped for good",
-		detail: "Without --execute it only shows what it would do. A node whose controller still runs loses its broker alone, and votes on.",
+		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
+		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\nunregistered, and the node remains a voter.",
 		flags: func(f *flagSet) {
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.duration(&wait, "wait", 'w', "DURATION", "wait so long until they have stopped")
+			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
 		},
 		run: func(e *env, args []string) error {
 			for _, arg := range args {

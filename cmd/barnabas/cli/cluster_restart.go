@@ -121,9 +121,9 @@ func clusterCanRestartCommand() *command {
 	var wait time.Duration
 	return &command{
 		name: "can-restart", args: "[BROKER]", maxArgs: 1, summary: "Say whether a broker or controller can be restarted without making partitions unavailable",
-		detail: "The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER is that node if it is left out.",
+		detail: "The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER defaults to that node.",
 		flags: func(f *flagSet) {
-			f.duration(&wait, "wait", 'w', "DURATION", "wait so long until it can")
+			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a restart to become safe")
 		},
 		run: func(e *env, args []string) error {
 			id, err := e.nodeOr(args)

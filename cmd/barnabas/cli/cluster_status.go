@@ -137,10 +137,10 @@ func clusterStatusCommand() *command {
 	var wait time.Duration
 	var brokers int32
 	return &command{
-		name: "status", summary: "Show whether brokers, partitions and the metadata quorum are as they should be",
+		name: "status", summary: "Show the health of brokers, partitions and the metadata quorum",
 		flags: func(f *flagSet) {
-			f.duration(&wait, "wait", 'w', "DURATION", "wait so long until everything is as it should be and nothing is being reassigned; the exit code is 4 if it is not then")
-			f.int32(&brokers, "brokers", 0, "N", "how many brokers there should be; a new one is not known before its first start")
+			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a healthy cluster with no reassignments; exit code 4 on timeout")
+			f.int32(&brokers, "brokers", 0, "N", "expected number of brokers; reports brokers that have never started")
 		},
 		run: func(e *env, _ []string) error {
 			var status clusterStatus

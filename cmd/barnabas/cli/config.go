@@ -22,8 +22,8 @@ func configCommand() *command {
 const configTypes = "topic|broker|cluster|group|client-metrics|broker-logger"
 
 const configDetail = `
-TYPE is topic, broker, group, client-metrics or broker-logger with a NAME; or cluster, without one:
-the settings that all brokers have in common.`
+TYPE is topic, broker, group, client-metrics or broker-logger, followed by a NAME. The TYPE cluster takes no NAME and
+selects the settings that all brokers share.`
 
 // configResource reads TYPE [NAME] from the front of args.
 func configResource(args []string) (kind kmsg.ConfigResourceType, name string, rest []string, err error) {
@@ -81,7 +81,7 @@ func configDescribeCommand() *command {
 	var all, docs bool
 	var keys []string
 	return &command{
-		name: "describe", args: "TYPE [NAME]", minArgs: 1, maxArgs: 2, summary: "Show changed settings, or all", detail: configDetail,
+		name: "describe", args: "TYPE [NAME]", minArgs: 1, maxArgs: 2, summary: "Show the settings that have been set explicitly, or all with --all", detail: configDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *flagSet) {
 			f.bool(&all, "all", 'a', "include settings that have their default value")
@@ -359,7 +359,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 
 func configListCommand() *command {
 	return &command{
-		name: "list", summary: "List topics, brokers and others that have settings of their own",
+		name: "list", summary: "List the resources that can have settings, such as topics and brokers",
 		run: func(e *env, _ []string) error {
 			return e.asking(func(ctx context.Context, a *admin) error {
 				listed, err := a.ListConfigResources(ctx)

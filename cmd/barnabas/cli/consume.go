@@ -41,7 +41,7 @@ func consumeCommand() *command {
 	var partitions, format, registry string
 	var keys, raw bool
 	return &command{
-		name: "consume", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "print records: new ones, or from a given place",
+		name: "consume", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "print records: new ones, or from a given offset or time",
 		detail: `
 Prints the value of each record on its own line. -o json prints one JSON object per line. --format takes
 %t topic, %p partition, %o offset, %d{strftime[%F %T]} or %d timestamp, %k key, %v value,
@@ -57,15 +57,15 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			f.string(&o.since, "since", 0, "TIME", "start at the first record at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h)")
 			f.int64(&o.tail, "tail", 0, "N", "start N records before the end of each partition")
 			f.string(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
-			f.string(&o.group, "group", 'g', "GROUP", "as a member of a consumer group, with committed offsets")
+			f.string(&o.group, "group", 'g', "GROUP", "consume as a member of this group, and commit offsets")
 			f.completes("group")
 			f.int64(&o.max, "max", 'n', "N", "stop after N records")
-			f.bool(&o.exit, "exit", 'e', "stop at the end of the topic as of now")
+			f.bool(&o.exit, "exit", 'e', "stop at the current end of the topic")
 			f.duration(&o.wait, "wait", 'w', "DURATION", "stop after this time without new records")
-			f.string(&format, "format", 'f', "FORMAT", "how a record is written")
-			f.bool(&keys, "keys", 'k', "write key, tab, value")
+			f.string(&format, "format", 'f', "FORMAT", "output format of a record, with the placeholders above")
+			f.bool(&keys, "keys", 'k', "print the key and a tab before each value")
 			f.bool(&o.readCommitted, "read-committed", 0, "exclude records of open and aborted transactions")
-			f.bool(&raw, "raw", 0, "do not read keys and values with their schemas")
+			f.bool(&raw, "raw", 0, "do not decode keys and values with their schemas")
 			registryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {

@@ -45,29 +45,28 @@ func copyCommand() *command {
 	var replicas int32 = -1
 	c := copying{max: -1}
 	return &command{
-		name: "copy", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "copy topics to another cluster, for tests with real data: the newest records, with fields masked",
+		name: "copy", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "copy topics to another cluster for testing, optionally with fields masked",
 		detail: `
-Each TOPIC is a name or a pattern such as 'orders*'. The topics are created with the same partitions and settings, and each record keeps its partition,
-key, headers and time. Only what is committed is copied, up to the end as it is at the beginning. Offsets begin at 0 in the copy; with --groups the groups go on
-there at the same records. A topic that has records already is refused, unless --append is given.
-
---mask replaces value, key, value.FIELD.FIELD, key.FIELD or header.NAME by something that tells nothing; fields need JSON. Equal values get equal
-replacements within one run, so that records which belong together still do.
-
+Each TOPIC is a name or a pattern such as 'orders*'. Topics are created with the same partitions and settings, and each
+record keeps its partition, key, headers and timestamp. Only committed records are copied, up to the end offsets at the
+time that the copy of a topic starts. Offsets start at 0 in the copy; with --groups, consumer groups resume there at the
+same records. A target topic that already has records is refused, unless --append is given.
+--mask replaces value, key, value.FIELD.FIELD, key.FIELD or header.NAME with meaningless data; fields require JSON.
+Within one run, equal values get equal replacements, so related records stay related.
   barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000 --mask value.email`,
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
-			f.string(&from, "from", 0, "HOST:PORT,...", "the cluster with the topics; default: that of --bootstrap-server")
-			f.string(&to, "to", 0, "HOST:PORT,...", "the cluster that gets the copies")
-			f.string(&fromConfig, "from-config", 0, "FILE", "properties of the client for --from; default: those of --command-config")
-			f.string(&toConfig, "to-config", 0, "FILE", "properties of the client for --to")
-			f.string(&c.since, "since", 0, "TIME", "only records from this time on (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
+			f.string(&from, "from", 0, "HOST:PORT,...", "source cluster (default: --bootstrap-server)")
+			f.string(&to, "to", 0, "HOST:PORT,...", "target cluster")
+			f.string(&fromConfig, "from-config", 0, "FILE", "client properties file for the source cluster (default: --command-config)")
+			f.string(&toConfig, "to-config", 0, "FILE", "client properties file for the target cluster")
+			f.string(&c.since, "since", 0, "TIME", "only records at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
 			f.notEmpty()
 			f.int64(&c.max, "max", 'n', "N", "only the newest N records of each partition, at most")
-			f.strings(&masked, "mask", 0, "PART", "what must not be in the copy, such as value.email; may be repeated")
+			f.strings(&masked, "mask", 0, "PART", "part of each record to mask, such as value.email; may be repeated")
 			f.bool(&c.groups, "groups", 0, "copy the committed offsets of consumer groups too")
 			f.bool(&c.appendTo, "append", 0, "write to topics that have records already")
-			f.int32(&replicas, "replication-factor", 0, "N", "replicas of new topics; default: that of the cluster")
+			f.int32(&replicas, "replication-factor", 0, "N", "replication factor of new topics (default: the target cluster's default)")
 		},
 		run: func(e *env, args []string) (err error) {
 			if to == "" {

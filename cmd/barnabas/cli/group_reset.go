@@ -52,20 +52,20 @@ func groupResetCommand() *command {
 	}
 	return &command{
 		name: "reset-offsets", args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Move the committed offsets of a group without members",
-		detail:   "Without --execute it only shows what it would do. -o json of a dry run is a plan for --from-file.",
+		detail:   "Without --execute it only shows what it would do. The output of a dry run with -o json can be passed to --from-file.",
 		complete: []string{"group"},
 		flags: func(f *flagSet) {
 			f.strings(&o.topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
 			f.completes("topic")
-			f.bool(&o.allTopics, "all-topics", 0, "all topics that the group has committed offsets of")
-			f.bool(&o.earliest, "to-earliest", 0, "to the first offset")
-			f.bool(&o.latest, "to-latest", 0, "to the end")
-			f.bool(&o.current, "to-current", 0, "to the current offset; for a plan, or to renew an offset that would expire")
-			f.add("to-offset", 0, "OFFSET", "to this offset", int64Flag(&o.offset))
-			f.add("shift-by", 0, "N", "N records forward, or back if negative", int64Flag(&o.shift))
-			f.string(&o.datetime, "to-datetime", 0, "TIME", "to the first record at or after this time")
-			f.string(&o.duration, "by-duration", 0, "DURATION", "to the first record that is not older than this: 90m, or PT1H30M")
-			f.string(&o.file, "from-file", 0, "FILE", "to what the file says: lines of topic,partition,offset or a plan in JSON")
+			f.bool(&o.allTopics, "all-topics", 0, "all topics for which the group has committed offsets")
+			f.bool(&o.earliest, "to-earliest", 0, "reset to the log start offset")
+			f.bool(&o.latest, "to-latest", 0, "reset to the log end offset")
+			f.bool(&o.current, "to-current", 0, "keep the current offset; useful to export a plan, or to keep an offset from expiring")
+			f.add("to-offset", 0, "OFFSET", "reset to this offset", int64Flag(&o.offset))
+			f.add("shift-by", 0, "N", "move the offset forward by N, or back if N is negative", int64Flag(&o.shift))
+			f.string(&o.datetime, "to-datetime", 0, "TIME", "reset to the first record at or after this time")
+			f.string(&o.duration, "by-duration", 0, "DURATION", "reset to the first record that is at most this old, such as 90m or PT1H30M")
+			f.string(&o.file, "from-file", 0, "FILE", "read the new offsets from a file: topic,partition,offset lines, or a JSON plan")
 			f.bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.bool(&o.dryRun, "dry-run", 0, "only show what would change (the default)")
 		},

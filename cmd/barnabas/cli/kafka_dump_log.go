@@ -35,10 +35,10 @@ func runKafkaDumpLog(e *env, args []string) error {
 	f.string(&o.files, "files", 0, "FILE,...", "the .log, .index, .timeindex, .txnindex, .snapshot and .checkpoint files")
 	f.bool(&o.printData, "print-data-log", 0, "print keys and values too")
 	f.bool(&o.deep, "deep-iteration", 0, "print each record, not only each batch")
-	f.bool(&o.skipMetadata, "skip-record-metadata", 0, "print keys and values alone")
+	f.bool(&o.skipMetadata, "skip-record-metadata", 0, "do not print the metadata of each record")
 	f.bool(&o.verify, "verify-index-only", 0, "compare indexes with their logs, without printing them")
-	f.bool(&o.sane, "index-sanity-check", 0, "check indexes as a start of the broker does, without printing them")
-	f.int64(&o.maxBytes, "max-bytes", 0, "BYTES", "read so much of a .log file at most")
+	f.bool(&o.sane, "index-sanity-check", 0, "check that index files have a valid size, without printing them")
+	f.int64(&o.maxBytes, "max-bytes", 0, "BYTES", "read at most this many bytes of each .log file")
 	f.int64(&o.maxMessageSize, "max-message-size", 0, "BYTES", "accepted for compatibility: records may have any size")
 	var decoders [4]bool
 	f.bool(&decoders[0], "offsets-decoder", 0, "decode the records of __consumer_offsets")

@@ -19,12 +19,12 @@ func runKafkaDelegationTokens(e *env, args []string) error {
 	f.bool(&renew, "renew", 0, "renew a token")
 	f.bool(&expire, "expire", 0, "expire a token")
 	f.bool(&describe, "describe", 0, "describe tokens")
-	f.strings(&owners, "owner-principal", 0, "PRINCIPAL", "owner")
-	f.strings(&renewers, "renewer-principal", 0, "PRINCIPAL", "who may renew")
-	f.int64(&lifetimeMs, "max-life-time-period", 0, "MS", "longest life; -1 is the broker's")
-	f.int64(&renewMs, "renew-time-period", 0, "MS", "from now; -1 is the broker's")
-	f.int64(&expireMs, "expiry-time-period", 0, "MS", "time until it expires; -1 expires it now")
-	f.string(&hmacText, "hmac", 0, "HMAC", "of the token")
+	f.strings(&owners, "owner-principal", 0, "PRINCIPAL", "owner of the token")
+	f.strings(&renewers, "renewer-principal", 0, "PRINCIPAL", "principal that may renew the token; may be repeated")
+	f.int64(&lifetimeMs, "max-life-time-period", 0, "MS", "maximum lifetime of the token (default: -1, the broker's setting)")
+	f.int64(&renewMs, "renew-time-period", 0, "MS", "with --renew: time from now until the token expires (default: -1, the broker's setting)")
+	f.int64(&expireMs, "expiry-time-period", 0, "MS", "with --expire: time from now until the token expires (default: -1, immediately)")
+	f.string(&hmacText, "hmac", 0, "HMAC", "HMAC of the token to renew or expire")
 	lifetimeMs, renewMs, expireMs = -1, -1, -1
 	if err := e.parseTool(f, args); err != nil {
 		return err

@@ -111,7 +111,7 @@ func (e *env) newToolFlags() *toolFlags {
 	f := &toolFlags{}
 	e.bootstrap, e.commandConfig, e.asNode = e.getenv("BARNABAS_BOOTSTRAP"), e.getenv("BARNABAS_COMMAND_CONFIG"), e.getenv("BARNABAS_AS_NODE")
 	f.string(&e.bootstrap, "bootstrap-server", 0, "HOST:PORT,...", "addresses of brokers to connect to first")
-	f.string(&e.commandConfig, "command-config", 0, "FILE", "properties of the client")
+	f.string(&e.commandConfig, "command-config", 0, "FILE", "client properties file")
 	f.bool(&f.version, "version", 0, "show the version")
 	return f
 }

@@ -241,10 +241,10 @@ func runKafkaGetOffsets(e *env, args []string) error {
 	excludeInternal := false
 	f := e.newToolFlags()
 	f.string(&e.bootstrap, "broker-list", 0, "HOST:PORT,...", "older name of --bootstrap-server")
-	f.string(&topic, "topic", 0, "NAME", "the topics, a regular expression; all if not given")
-	f.string(&at, "time", 0, "TIME", "milliseconds, or -1 latest, -2 earliest, -3 max-timestamp, or these names")
+	f.string(&topic, "topic", 0, "NAME", "regular expression for the topic names (default: all topics)")
+	f.string(&at, "time", 0, "TIME", "timestamp in milliseconds, or latest (-1), earliest (-2), max-timestamp (-3) (default: latest)")
 	f.string(&partitions, "partitions", 0, "0,1", "only these partitions")
-	f.string(&pairs, "topic-partitions", 0, "TOPIC:0,...", "topics with partitions")
+	f.string(&pairs, "topic-partitions", 0, "TOPIC:0,...", "not supported: use --topic and --partitions")
 	f.bool(&excludeInternal, "exclude-internal-topics", 0, "exclude internal topics")
 	if err := e.parseTool(f, args); err != nil {
 		return err

@@ -26,7 +26,7 @@ func (p *passwordSource) flags(f *flagSet) {
 }
 
 const passwordDetail = `
-The password is asked for on a terminal, or comes from --password-file, --password-env or --password-stdin.`
+The password is prompted for on the terminal, or read from --password-file, --password-env or --password-stdin.`
 
 const passwordMaxBytes = 4096
 

@@ -46,20 +46,20 @@ func produceCommand() *command {
 		detail: `
 --json reads what consume -o json writes, one object a line:
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
-With a schema it takes keyJson and valueJson, if a line has them.`,
+With --key-schema or --value-schema, it uses the fields keyJson and valueJson if they are present.`,
 		complete: []string{"topic", ""},
 		flags: func(f *flagSet) {
-			f.string(&o.keySeparator, "key-separator", 'k', "SEP", "each line is key, SEP, value; \\t is a tab")
+			f.string(&o.keySeparator, "key-separator", 'k', "SEP", "split each line into key and value at SEP; \\t is a tab")
 			f.add("key", 'K', "KEY", "the key of all records", func(s string) error { o.key, o.hasKey = s, true; return nil })
 			f.strings(&headers, "header", 'H', "KEY=VALUE", "a header of all records; may be repeated")
-			f.int32(&o.partition, "partition", 'p', "N", "the partition (by key, or any)")
+			f.int32(&o.partition, "partition", 'p', "N", "partition to write to (default: chosen by key, or any if there is no key)")
 			f.string(&o.codec, "compression", 'z', "CODEC", "none, gzip, snappy, lz4 or zstd")
 			f.completes("none|gzip|snappy|lz4|zstd")
-			f.string(&o.acks, "acks", 0, "all|1|0", "how many replicas must have a record")
+			f.string(&o.acks, "acks", 0, "all|1|0", "acknowledgements to wait for (default: all)")
 			f.completes("all|1|0")
-			f.bool(&o.json, "json", 'j', "lines are JSON objects")
+			f.bool(&o.json, "json", 'j', "parse each line as a JSON object")
 			f.string(&o.null, "null", 0, "TEXT", "text that stands for a null key or value; in a compacted topic a null value deletes its key")
-			f.string(&o.file, "file", 'f', "FILE", "read this instead of standard input")
+			f.string(&o.file, "file", 'f', "FILE", "read this file instead of standard input")
 			f.int64(&o.timestampMs, "timestamp", 0, "MS", "the timestamp of all records")
 			f.bool(&o.repeatable, "no-idempotence", 0, "disable the idempotent producer; a retry may then write a record twice")
 			o.schemas.flags(f)

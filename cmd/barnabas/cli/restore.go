@@ -36,13 +36,14 @@ func restoreCommand() *command {
 	var execute bool
 	var replicas int32
 	return &command{
-		name: "restore", args: "DIR [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "bring back what `barnabas backup` has saved: all of it, or chosen topics",
+		name: "restore", args: "DIR [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "restore a backup made by `barnabas backup`, or chosen topics from it",
 		detail: `
-Without --execute it only checks the backup and shows what it would do. Nothing in the cluster is deleted. A topic that exists keeps its settings, and gets
-records only if it has none. Offsets begin at 0 again, and consumer groups go on at the same records. With a TOPIC, ACLs, quotas and settings of brokers stay as they are.`,
+Without --execute it only checks the backup and shows what it would do. Nothing in the cluster is deleted. An existing
+topic keeps its settings, and its records are restored only if it is empty. Offsets start at 0 again, and consumer
+groups resume at the same records. If you name topics, ACLs, quotas and broker settings are not restored.`,
 		flags: func(f *flagSet) {
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.int32(&replicas, "replication-factor", 0, "N", "replicas of new topics; default: as in the backup")
+			f.int32(&replicas, "replication-factor", 0, "N", "replication factor of new topics (default: as in the backup)")
 		},
 		run: func(e *env, args []string) (err error) {
 			if replicas < 0 || replicas != int32(int16(replicas)) {

@@ -43,13 +43,13 @@ func newSchemaRow(s sr.SubjectSchema) schemaRow {
 
 // registryFlag adds the flag for the address of the schema registry.
 func registryFlag(f *flagSet, url *string) {
-	f.string(url, "registry", 'r', "URL", "address of the schema registry (BARNABAS_REGISTRY); default: that of the cluster")
+	f.string(url, "registry", 'r', "URL", "schema registry URL (default: $BARNABAS_REGISTRY, or the cluster's own registry)")
 }
 
 func schemaListCommand() *command {
 	var url string
 	return &command{
-		name: "list", args: "[SUBJECT]...", maxArgs: -1, summary: "List subjects with their newest schemas, or all versions of some",
+		name: "list", args: "[SUBJECT]...", maxArgs: -1, summary: "List subjects with their newest schemas, or all versions of the given subjects",
 		flags: func(f *flagSet) { registryFlag(f, &url) },
 		run: func(e *env, subjects []string) error {
 			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
@@ -126,7 +126,7 @@ func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRo
 func schemaCheckCommand() *command {
 	var url, kind string
 	return &command{
-		name: "check", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Say whether a schema could be the next one of a subject; changes nothing",
+		name: "check", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Check whether a schema is compatible with a subject, without registering it",
 		detail: "\nThe exit code is 4 if the schema is not compatible.",
 		flags:  func(f *flagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
@@ -163,7 +163,7 @@ func schemaCheckCommand() *command {
 func schemaRegisterCommand() *command {
 	var url, kind string
 	return &command{
-		name: "register", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Make a schema the next one of a subject, if it is compatible",
+		name: "register", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Register a schema as the next version of a subject, if it is compatible",
 		flags: func(f *flagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
 			s, err := e.readSchema(args[1], kind)
@@ -184,7 +184,7 @@ func schemaRegisterCommand() *command {
 }
 
 func schemaTypeFlag(f *flagSet, kind *string) {
-	f.string(kind, "type", 0, "avro|json|protobuf", "default: protobuf for a file that ends with .proto, else avro")
+	f.string(kind, "type", 0, "avro|json|protobuf", "schema type (default: protobuf for a .proto file, otherwise avro)")
 }
 
 // readSchema reads a schema from a file, or from the standard input for "-".

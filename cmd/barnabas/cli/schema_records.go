@@ -114,9 +114,9 @@ type schemaWriter struct {
 }
 
 func (w *schemaWriter) flags(f *flagSet) {
-	f.string(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "values are JSON, and are written with this schema; latest is that of TOPIC-value")
-	f.string(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "the same for keys; latest is that of TOPIC-key")
-	f.string(&w.message, "message", 0, "NAME", "the message of a Protobuf schema that values are; default: the first")
+	f.string(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON values with this schema; latest uses the subject TOPIC-value")
+	f.string(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON keys with this schema; latest uses the subject TOPIC-key")
+	f.string(&w.message, "message", 0, "NAME", "Protobuf message type of the values (default: the first in the schema)")
 	registryFlag(f, &w.url)
 }
 

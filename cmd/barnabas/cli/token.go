@@ -102,13 +102,14 @@ func tokenCreateCommand() *command {
 	return &command{
 		name: "create", summary: "Create a delegation token",
 		detail: `
-It prints the token's id and HMAC: with SCRAM, the id is the user, the HMAC the password, and tokenauth=true stands in
-sasl.jaas.config. Tokens can only be made over SASL or with a client certificate, and not by a client that used a token.`,
+It prints the token's id and HMAC. To log in with the token, use SCRAM with the id as the user name and the HMAC as the
+password, and add tokenauth=true to sasl.jaas.config. To create a token you must be authenticated by SASL or a client
+certificate, and not by another token.`,
 		flags: func(f *flagSet) {
-			f.string(&owner, "owner", 0, "PRINCIPAL", "who the token stands for, if not you")
+			f.string(&owner, "owner", 0, "PRINCIPAL", "principal that the token authenticates as (default: you)")
 			f.notEmpty()
-			f.strings(&renewers, "renewer", 0, "PRINCIPAL", "who else may renew it; may be repeated")
-			f.duration(&lifetime, "max-lifetime", 0, "DURATION", "its longest life; the broker's delegation.token.max.lifetime.ms if not given")
+			f.strings(&renewers, "renewer", 0, "PRINCIPAL", "another principal that may renew the token; may be repeated")
+			f.duration(&lifetime, "max-lifetime", 0, "DURATION", "maximum lifetime (default: the broker's delegation.token.max.lifetime.ms)")
 		},
 		run: func(e *env, _ []string) error {
 			var owners []kadm.Principal
@@ -186,7 +187,7 @@ func tokenListCommand() *command {
 type tokenHMAC struct{ stdin bool }
 
 func (h *tokenHMAC) flags(f *flagSet) {
-	f.bool(&h.stdin, "hmac-stdin", 0, "read the token's HMAC from standard input in place of naming the token")
+	f.bool(&h.stdin, "hmac-stdin", 0, "read the token's HMAC from standard input instead of giving its id")
 }
 
 func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) ([]byte, error) {
@@ -215,14 +216,14 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 }
 
 func tokenRenewCommand() *command {
-	t := tokenTime{flag: "period", usage: "from now on; the broker's delegation.token.expiry.time.ms if not given", set: (*admin).renewToken}
+	t := tokenTime{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).renewToken}
 	return &command{
 		name: "renew", args: "[TOKEN]", maxArgs: 1, summary: "Renew a delegation token", flags: t.flags, run: t.run,
 	}
 }
 
 func tokenExpireCommand() *command {
-	t := tokenTime{flag: "in", usage: "from now; at once if not given", otherwise: "the token is gone", set: (*admin).expireToken}
+	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).expireToken}
 	return &command{
 		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or at a given time", flags: t.flags, run: t.run,
 	}

@@ -50,10 +50,10 @@ type topGroup struct {
 func topCommand() *command {
 	interval, times := 2*time.Second, int32(0)
 	return &command{
-		name: "top", summary: "show problems, busy topics and groups that are behind, again and again",
+		name: "top", summary: "continuously show problems, busy topics and lagging groups",
 		flags: func(f *flagSet) {
-			f.duration(&interval, "interval", 'i', "DURATION", "time between two looks")
-			f.int32(&times, "times", 'n', "N", "end after N looks; 0 is never")
+			f.duration(&interval, "interval", 'i', "DURATION", "time between updates (default: 2s)")
+			f.int32(&times, "times", 'n', "N", "exit after N updates (default: run until interrupted)")
 		},
 		run: func(e *env, _ []string) error {
 			if interval < minTopInterval {

@@ -67,8 +67,8 @@ func topicCreateCommand() *command {
 	return &command{
 		name: "create", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Create topics",
 		flags: func(f *flagSet) {
-			f.int32(&o.partitions, "partitions", 'p', "N", "number of partitions (the broker's num.partitions)")
-			f.int32(&o.replicas, "replicas", 'r', "N", "replication factor (the broker's default.replication.factor)")
+			f.int32(&o.partitions, "partitions", 'p', "N", "number of partitions (default: the broker's num.partitions)")
+			f.int32(&o.replicas, "replicas", 'r', "N", "replication factor (default: the broker's default.replication.factor)")
 			f.strings(&o.configs, "config", 'c', "KEY=VALUE", "a setting of the topic, such as retention.ms=7d; may be repeated")
 			f.string(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each partition, instead of -p and -r")
 			f.bool(&o.ifNotExists, "if-not-exists", 0, "no error if the topic exists")
@@ -202,7 +202,7 @@ func topicAlterCommand() *command {
 		name: "alter", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Add partitions to topics and change their settings",
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
-			f.int32(&o.partitions, "partitions", 'p', "N", "number of partitions to have; more than now")
+			f.int32(&o.partitions, "partitions", 'p', "N", "new total number of partitions; must be higher than the current number")
 			f.string(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each new partition")
 			f.strings(&o.set, "config", 'c', "KEY=VALUE", "a setting to change, such as retention.ms=7d; may be repeated")
 			f.strings(&o.del, "delete-config", 'd', "KEY", "a setting to reset to its default; may be repeated")

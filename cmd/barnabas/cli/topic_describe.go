@@ -37,7 +37,7 @@ func topicDescribeCommand() *command {
 		name: "describe", args: "[TOPIC...]", maxArgs: -1, summary: "Show partitions, leaders, replicas, sizes and settings of topics",
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
-			f.bool(&underReplicated, "under-replicated", 0, "only partitions with fewer replicas in sync than they have")
+			f.bool(&underReplicated, "under-replicated", 0, "only partitions that have out-of-sync replicas")
 			f.bool(&unavailable, "unavailable", 0, "only partitions without a leader")
 		},
 		run: func(e *env, names []string) error {

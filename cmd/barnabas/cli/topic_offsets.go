@@ -17,7 +17,7 @@ func topicOffsetsCommand() *command {
 		name: "offsets", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Show the first and last offsets of topics, or those at a time",
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
-			f.string(&at, "at", 0, "TIME", "earliest, latest, max-timestamp, or a time (2026-01-31T12:00:00Z, milliseconds, -1h)")
+			f.string(&at, "at", 0, "TIME", "show the offset at earliest, latest, max-timestamp, or a time (2026-01-31T12:00:00Z, milliseconds, -1h)")
 			f.completes("earliest|latest|max-timestamp")
 			f.string(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
 		},
@@ -195,7 +195,7 @@ func topicDeleteRecordsCommand() *command {
 			f.int64(&o.offset, "before-offset", 0, "OFFSET", "delete records before this offset")
 			f.string(&o.time, "before-time", 0, "TIME", "delete records older than this time (2026-01-31T12:00:00Z, milliseconds, -24h)")
 			f.bool(&o.all, "all", 0, "delete all current records")
-			f.string(&o.partitions, "partitions", 'p', "0,3,5-7", "only in these partitions; --before-offset needs it if there are several")
+			f.string(&o.partitions, "partitions", 'p', "0,3,5-7", "only these partitions; required with --before-offset if the topic has several")
 			f.notEmpty()
 		},
 		run: func(e *env, names []string) error {

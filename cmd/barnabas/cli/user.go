@@ -14,7 +14,7 @@ import (
 )
 
 func userCommand() *command {
-	return &command{name: "user", summary: "list, create and delete users with SCRAM passwords, hash those of PLAIN", sub: []*command{
+	return &command{name: "user", summary: "list, create and delete SCRAM users, and hash passwords for PLAIN", sub: []*command{
 		userListCommand(), userCreateCommand(), userPasswordCommand(), userDeleteCommand(), userHashCommand(),
 	}}
 }
@@ -60,9 +60,9 @@ type scramFlags struct {
 }
 
 func (s *scramFlags) flags(f *flagSet, otherwise string) {
-	f.strings(&s.mechanisms, "mechanism", 'm', "MECHANISM", "SCRAM-SHA-256 or SCRAM-SHA-512, "+otherwise+"; may be repeated")
+	f.strings(&s.mechanisms, "mechanism", 'm', "MECHANISM", "SCRAM-SHA-256 or SCRAM-SHA-512; may be repeated (default: "+otherwise+")")
 	f.completes("SCRAM-SHA-256|SCRAM-SHA-512")
-	f.int32(&s.iterations, "iterations", 0, "N", "how often the password is hashed, 4096 to 16384; 8192 if not given")
+	f.int32(&s.iterations, "iterations", 0, "N", "hash iterations, 4096 to 16384 (default: 8192)")
 	s.password.flags(f)
 }
 
@@ -104,7 +104,7 @@ func userCreateCommand() *command {
 	return &command{
 		name: "create", args: "USER", minArgs: 1, maxArgs: 1, summary: "Create a user with a password",
 		detail: passwordDetail,
-		flags:  func(f *flagSet) { s.flags(f, "SCRAM-SHA-512 if not given") },
+		flags:  func(f *flagSet) { s.flags(f, "SCRAM-SHA-512") },
 		run: func(e *env, args []string) error {
 			if len(s.mechanisms) == 0 {
 				s.mechanisms = []string{kadm.ScramSha512.String()}
@@ -136,8 +136,8 @@ func userPasswordCommand() *command {
 	var s scramFlags
 	return &command{
 		name: "password", args: "USER", minArgs: 1, maxArgs: 1, summary: "Change a user's password",
-		detail: passwordDetail + "\nClients that are connected stay so; new connections need the new password.",
-		flags:  func(f *flagSet) { s.flags(f, "all that the user has if not given") },
+		detail: passwordDetail + "\nExisting connections stay open; new connections need the new password.",
+		flags:  func(f *flagSet) { s.flags(f, "all of the user's mechanisms") },
 		run: func(e *env, args []string) error {
 			mechanisms, err := parseMechanisms(s.mechanisms)
 			if err != nil {
@@ -171,10 +171,10 @@ func userHashCommand() *command {
 	return &command{
 		name: "hash", args: "USER", minArgs: 1, maxArgs: 1, summary: "Hash a password for PLAIN in a JAAS configuration",
 		detail: passwordDetail + `
-What is shown is an option of the PlainLoginModule in the broker's configuration. It asks no broker. Apache Kafka would
-take the hash for the password.`,
+It prints an option to add to the PlainLoginModule in the broker's configuration, and contacts no broker. Do not use the
+option with Apache Kafka, which would treat the hash itself as the password.`,
 		flags: func(f *flagSet) {
-			f.int32(&iterations, "iterations", 0, "N", fmt.Sprintf("how often the password is hashed, 10000 to 1000000; %d if not given", plainIterations))
+			f.int32(&iterations, "iterations", 0, "N", fmt.Sprintf("hash iterations, 10000 to 1000000 (default: %d)", plainIterations))
 			source.flags(f)
 		},
 		run: func(e *env, args []string) error {

@@ -24,7 +24,7 @@ import (
 
 const usage = `Usage: barnabas dev-cluster [flags]
 
-Runs a cluster on this machine until it is interrupted. Its data stays, and is used again.
+Runs a cluster on this machine until it is interrupted. Its data is kept for the next run.
 
 `
 
@@ -49,7 +49,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("dev-cluster", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	flags.IntVar(&c.nodes, "nodes", 3, "number of brokers, up to 9")
-	flags.IntVar(&c.port, "port", 9092, "port of the first broker; the others follow, controllers 100 above and consoles 200 above")
+	flags.IntVar(&c.port, "port", 9092, "port of the first broker; the others use the next ports, controllers +100, consoles +200")
 	flags.StringVar(&c.dir, "dir", defaultDir(), "directory of configurations, data and logs")
 	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {

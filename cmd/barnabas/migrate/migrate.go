@@ -24,18 +24,18 @@ import (
 const usage = `Usage: barnabas migrate COMMAND [flags] server.properties
 
 Move a cluster of Apache Kafka on ZooKeeper to Barnabas, broker by broker, and then away from ZooKeeper.
-server.properties is that of a broker, with zookeeper.connect. Nothing in ZooKeeper is changed.
+server.properties is a broker's file and must set zookeeper.connect. Nothing in ZooKeeper is changed.
 
-  plan      show how far the cluster is, and the next step
+  plan      show the progress of the migration, and the next step
   copy      when all brokers have stopped: copy the metadata from ZooKeeper, for this broker to start without it
-  cancel    take the copy back; possible until a broker has started without ZooKeeper
+  cancel    delete the copy; possible until a broker has started without ZooKeeper
   verify    compare the metadata in ZooKeeper with that of the running cluster
-  offsets   commit what clients of 2015 have in /consumers to the running cluster, where it has no offset of theirs
+  offsets   commit the offsets that old consumers keep in ZooKeeper (/consumers), unless the cluster has them
 
 Flags:
-      --bootstrap-server ADDRESSES   of verify and offsets: brokers of the cluster (default localhost:9092)
-      --command-config FILE          of verify and offsets: properties of a client, to connect with
-      --timeout DURATION             for each command (default 1m0s)
+      --bootstrap-server ADDRESSES   for verify and offsets: brokers to connect to (default: localhost:9092)
+      --command-config FILE          for verify and offsets: client properties file
+      --timeout DURATION             time limit for the command (default: 1m)
   -h, --help                         show this help
 
 The exit code is 0 if the next step can be done, or nothing differs.

@@ -20,7 +20,7 @@ import (
 
 const usage = `Usage: barnabas test-broker [--brokers N] [--as RELEASE] [--override KEY=VALUE]...
 
-Run a broker for tests, as a child of the process that tests. When it serves clients, it prints one line of JSON:
+Run a broker for tests, as a child of the test process. When it is ready, it prints one line of JSON:
 the address for clients, those of all listeners, and that of the control API, which makes requests fail, causes
 events, moves the clock and empties the broker. docs/testing.md has examples in four languages.
 
@@ -29,7 +29,7 @@ data, when its standard input is closed, when its parent process is gone, and on
 
 Flags:
       --brokers N             run a cluster of 1 to 9 brokers in this process; events such as a new leader need 3
-      --as RELEASE            have the APIs and versions of a release of Apache Kafka, 0.8.0 to 4.4, such as 2.8
+      --as RELEASE            offer the API versions of this Apache Kafka release, 0.8.0 to 4.4, such as 2.8
       --override KEY=VALUE    set a configuration key; may be repeated
   -h, --help                  show this help
 `
