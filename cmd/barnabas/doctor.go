@@ -36,7 +36,7 @@ func examine(args []string, stdout, stderr io.Writer) int {
 		case "-o", "--output", "-o=json", "--output=json", "-ojson":
 			if arg == "-o" || arg == "--output" {
 				if i++; i == len(args) || args[i] != "json" && args[i] != "table" {
-					fmt.Fprintln(stderr, "barnabas doctor: -o is table or json")
+					fmt.Fprintln(stderr, "barnabas doctor: -o must be table or json")
 					return 2
 				}
 				asJSON = args[i] == "json"

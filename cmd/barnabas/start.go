@@ -121,7 +121,7 @@ func parseStart(args []string) (o config.Options, imports bool, err error) {
 		case strings.HasPrefix(arg, "-"):
 			return o, imports, fmt.Errorf("unknown flag %s", arg)
 		case o.File != "":
-			return o, imports, fmt.Errorf("two files, %s and %s", o.File, arg)
+			return o, imports, fmt.Errorf("expected one configuration file, got %s and %s", o.File, arg)
 		default:
 			o.File = arg
 		}

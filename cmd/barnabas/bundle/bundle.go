@@ -124,7 +124,7 @@ func parse(args []string) (file, output, bootstrap string, logs []string, err er
 				return "", "", "", nil, fmt.Errorf("unknown flag %s", name)
 			}
 			if file != "" {
-				return "", "", "", nil, fmt.Errorf("two files, %s and %s", file, args[0])
+				return "", "", "", nil, fmt.Errorf("expected one configuration file, got %s and %s", file, args[0])
 			}
 			file = args[0]
 		}

@@ -217,11 +217,11 @@ lists the ACLs and asks for confirmation, unless --force is given.`,
 // deletion returns the filters for the ACLs that the flags select for deletion.
 func (o *aclOptions) deletion() ([]acl.Filter, error) {
 	if len(o.allowPrincipals)+len(o.denyPrincipals) == 0 && (len(o.operations)+len(o.allowHosts)+len(o.denyHosts) > 0 || o.producer || o.consumer) {
-		return nil, badUsage("--operation, --allow-host, --deny-host, --producer and --consumer need --allow-principal or --deny-principal: without, all ACLs would be deleted")
+		return nil, badUsage("--operation, --allow-host, --deny-host, --producer and --consumer need --allow-principal or --deny-principal: otherwise all ACLs would be deleted")
 	}
 	if len(o.principals) > 0 {
 		if len(o.allowPrincipals)+len(o.denyPrincipals) > 0 || o.producer || o.consumer {
-			return nil, badUsage("--principal does not go with --allow-principal, --deny-principal, --producer and --consumer")
+			return nil, badUsage("--principal cannot be combined with --allow-principal, --deny-principal, --producer or --consumer")
 		}
 		p, err := o.patternType(false)
 		return o.selection(p), err

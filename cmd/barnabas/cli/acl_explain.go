@@ -56,14 +56,14 @@ For example:
 func parseQuestion(args []string, host string) (q acl.Action, err error) {
 	kind, name, ok := strings.Cut(args[0], ":")
 	if !ok || kind == "" || name == "" {
-		return q, badUsage("%q is no principal such as User:alice", args[0])
+		return q, badUsage("%q is not a principal such as User:alice", args[0])
 	}
 	q.Principal = auth.Principal{Type: kind, Name: name}
 	if q.Operation, err = parseOperation(args[1]); err != nil {
 		return q, err
 	}
 	if q.Operation == acl.All {
-		return q, badUsage("a request is for one operation, not for All")
+		return q, badUsage("name a single operation, not All")
 	}
 	if q.Resource, err = parseResource(args[2]); err != nil {
 		return q, err
@@ -73,11 +73,11 @@ func parseQuestion(args []string, host string) (q acl.Action, err error) {
 		for _, op := range q.Resource.Type.Operations() {
 			names = append(names, op.Name())
 		}
-		return q, badUsage("%s means nothing on a %s, only %s", q.Operation.Name(), q.Resource.Type.Name(), strings.Join(names, ", "))
+		return q, badUsage("%s does not apply to a %s; valid operations: %s", q.Operation.Name(), q.Resource.Type.Name(), strings.Join(names, ", "))
 	}
 	if host != "" {
 		if q.Host, err = netip.ParseAddr(host); err != nil {
-			return q, badUsage("--host is an IP address, not %q", host)
+			return q, badUsage("--host must be an IP address, not %q", host)
 		}
 	}
 	return q, nil
@@ -96,7 +96,7 @@ func parseResource(text string) (acl.Resource, error) {
 	case t == acl.ClusterResource:
 		return acl.Cluster(), nil
 	case t <= acl.AnyResource || name == "":
-		return acl.Resource{}, badUsage("%q is no resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
+		return acl.Resource{}, badUsage("%q is not a resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
 	}
 	return acl.Resource{Type: t, Name: name}, nil
 }
@@ -123,7 +123,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 		return s, err
 	}
 	if len(m.Brokers) == 0 {
-		return s, &failure{what: "the cluster names no broker"}
+		return s, &failure{what: "the cluster's metadata lists no brokers"}
 	}
 	keys := []string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}
 	req := kmsg.NewPtrDescribeConfigsRequest()
@@ -154,7 +154,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 		return s, err
 	}
 	if s.options.DryRun {
-		s.notes = append(s.notes, "The broker only reports: barnabas.acl.dry.run=true lets everything pass.")
+		s.notes = append(s.notes, "barnabas.acl.dry.run=true: the broker allows every request, and only reports what it would deny.")
 	}
 	return s, nil
 }

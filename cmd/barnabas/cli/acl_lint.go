@@ -37,7 +37,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 				if adminURL != "" {
 					unused, err := unusedACLs(ctx, adminURL)
 					if err != nil {
-						return &failure{what: "cannot ask the administration port", why: err.Error(), do: "barnabas.admin.listener says where it is; it answers on the broker's own machine."}
+						return &failure{what: "cannot query the administration port", why: err.Error(), do: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
 					}
 					for i := range unused {
 						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has decided nothing since the broker started"})

@@ -189,7 +189,7 @@ func (o *aclOptions) named() ([]acl.Operation, error) {
 func parseOperation(name string) (acl.Operation, error) {
 	op := acl.ParseOperation(strings.TrimSpace(name))
 	if op < acl.All {
-		return 0, badUsage("%q is no operation; there are %s", name, strings.Join(operationNames(), ", "))
+		return 0, badUsage("%q is not an operation; valid operations: %s", name, strings.Join(operationNames(), ", "))
 	}
 	return op, nil
 }

@@ -145,7 +145,7 @@ func TestRateLimitsReassignments(t *testing.T) {
 	for range 10 {
 		o.run(0, "produce", "orders", strings.Repeat("x", 2000))
 	}
-	o.expect("--rate goes with --execute", o.run(2, "cluster", "balance", "--rate", "1MB"))
+	o.expect("--rate requires --execute", o.run(2, "cluster", "balance", "--rate", "1MB"))
 	o.expect("each broker copies 1 B a second at most", o.run(0, "cluster", "reassign", "orders", "--brokers", "1", "--execute", "--rate", "1"))
 	brokertest.AwaitMetadata(t, brokers...)
 	o.expect("still being copied", o.run(4, "cluster", "reassign", "orders", "--brokers", "2", "--execute", "--wait", "1s"))

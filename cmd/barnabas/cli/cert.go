@@ -61,7 +61,7 @@ func (d *certDir) write(name string, data []byte, secret bool) error {
 	}
 	f, err := os.OpenFile(d.path(name), flag, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &failure{what: d.path(name) + " is there already", do: "--force writes over it."}
+		return &failure{what: d.path(name) + " already exists", do: "--force overwrites it."}
 	}
 	if err != nil {
 		return &failure{what: "cannot write", why: err.Error()}
@@ -79,7 +79,7 @@ func (d *certDir) load() (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
 	key, err := os.ReadFile(d.path(caKeyFile))
 	if err != nil {
-		return nil, &failure{what: "there is no authority in " + d.dir, why: err.Error(), do: "`barnabas cert ca` makes one."}
+		return nil, &failure{what: "there is no certificate authority in " + d.dir, why: err.Error(), do: "`barnabas cert ca` makes one."}
 	}
 	chain, err := os.ReadFile(d.path(caFile))
 	if err != nil {
@@ -183,7 +183,7 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	want.Organization = c.organization
 	if c.days != 0 {
 		if c.days < 0 {
-			return badUsage("--days is 1 or more")
+			return badUsage("--days must be at least 1")
 		}
 		want.Validity = time.Duration(c.days) * 24 * time.Hour
 	}

@@ -132,7 +132,7 @@ func (e *env) run(c *command, args []string) error {
 		err = c.checkArgs(positional)
 	}
 	if err == nil && e.output != "table" && e.output != "json" {
-		err = fmt.Errorf("-o is table or json, not %q", e.output)
+		err = fmt.Errorf("-o must be table or json, not %q", e.output)
 	}
 	if err != nil {
 		return &usageError{path: path, message: err.Error()}

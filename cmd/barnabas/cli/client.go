@@ -31,7 +31,7 @@ func (e *env) client() (*clientconf.Client, error) {
 	}
 	for _, kv := range pairs {
 		if !clientconf.Known(kv[0]) {
-			return nil, badUsage("-X knows no property %s of a client", kv[0])
+			return nil, badUsage("-X: unsupported client property %s", kv[0])
 		}
 		more = append(more, config.Property{Name: kv[0], Value: kv[1]})
 	}

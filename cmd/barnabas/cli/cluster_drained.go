@@ -72,7 +72,7 @@ func (a *admin) updateDrained(ctx context.Context, s *clusterState, task *replic
 			return false, err
 		}
 		if !known {
-			fmt.Fprintln(a.env.stderr, "barnabas: warning: this cluster does not remember drained brokers, and may give them new partitions: drain all that are to go in one call")
+			fmt.Fprintln(a.env.stderr, "barnabas: warning: this cluster does not remember drained brokers, and may give them new partitions: drain all brokers that you want to remove in one command")
 		}
 		changed = known
 	}

@@ -65,7 +65,7 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				}
 				err = e.show(elections, func(w io.Writer) error { return writeElections(w, elections) })
 				if err == nil && !execute && len(elections) > 0 {
-					fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+					fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 				}
 				return err
 			})

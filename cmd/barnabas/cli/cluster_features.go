@@ -57,7 +57,7 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 				}
 				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
 				if err == nil && !execute && len(changes) > 0 {
-					fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+					fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 				}
 				return err
 			})

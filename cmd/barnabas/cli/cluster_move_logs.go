@@ -42,7 +42,7 @@ func clusterMoveLogsCommand() *command {
 			case from == "" || to == "" || from == to:
 				return badUsage("it needs --from and --to, two directories")
 			case wait > 0 && !execute:
-				return badUsage("--wait goes with --execute")
+				return badUsage("--wait requires --execute")
 			}
 			var moves []logMove
 			err = e.asking(func(ctx context.Context, a *admin) error {
@@ -64,7 +64,7 @@ func clusterMoveLogsCommand() *command {
 				return err
 			}
 			if !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 				return nil
 			}
 			return e.watchLogMoves(broker, to, moves, wait)

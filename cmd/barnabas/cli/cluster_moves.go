@@ -37,7 +37,7 @@ func (m *mover) flags(f *flagSet) {
 			rate, ok = parseSize(text)
 		}
 		if !ok || rate < 0 {
-			return fmt.Errorf("%q is no size", text)
+			return fmt.Errorf("%q is not a size such as 50MB", text)
 		}
 		m.rate = &rate
 		return nil
@@ -63,10 +63,10 @@ type replicaTask struct {
 // run shows the moves that a task needs and, with --execute, makes them.
 func (m *mover) run(e *env, task replicaTask) error {
 	if m.wait > 0 && !m.execute {
-		return badUsage("--wait goes with --execute")
+		return badUsage("--wait requires --execute")
 	}
 	if m.rate != nil && !m.execute {
-		return badUsage("--rate goes with --execute")
+		return badUsage("--rate requires --execute")
 	}
 	var moves []replicaMove
 	waited := map[partitionName]bool{}
@@ -92,7 +92,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 			return err
 		}
 		if !s.DrainedKnown {
-			fmt.Fprintln(e.stderr, "barnabas: warning: it is not known which brokers are drained: that needs DescribeConfigs on the cluster, and a broker of Barnabas")
+			fmt.Fprintln(e.stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
 		s.warnOfLost(e.stderr, moves)
 		refusal := checkRoom(moves, sizes, room)
@@ -138,7 +138,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 			fmt.Fprintf(e.stderr, "%s being copied already\n", count(len(waited), "partition"))
 		}
 		if len(moves) > 0 {
-			fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+			fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 		}
 		return nil
 	}
@@ -233,7 +233,7 @@ func (s *clusterState) warnOfLost(w io.Writer, moves []replicaMove) {
 			lost.add(p)
 		}
 	}
-	for _, line := range lost.appendTo(nil, "these are copied only when a broker is back that has them") {
+	for _, line := range lost.appendTo(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
 		fmt.Fprintln(w, "barnabas: warning: "+printable(line))
 	}
 }

@@ -90,8 +90,8 @@ func TestDrainedBrokersGetNothingNew(t *testing.T) {
 	o.expect("(drained: 2,3). \"barnabas cluster balance --drained --execute\" gives", o.run(1, "topic", "create", "invoices", "-r", "2"))
 	o.expect("left out without --drained: 2,3", o.run(0, "cluster", "balance", "-x", "-w", "1m"))
 	o.run(0, "cluster", "reassign", "payments", "-r", "1", "-x", "-w", "1m")
-	o.expect("beside drained ones: 2,3", o.run(1, "cluster", "reassign", "payments", "-r", "2"))
-	o.expect("broker 1 cannot be drained: no other broker is there", o.run(1, "cluster", "drain", "1"))
+	o.expect("not counting the drained brokers 2,3", o.run(1, "cluster", "reassign", "payments", "-r", "2"))
+	o.expect("broker 1 cannot be drained: no other broker is available", o.run(1, "cluster", "drain", "1"))
 	hasReplicas("2", false)
 	hasReplicas("3", false)
 

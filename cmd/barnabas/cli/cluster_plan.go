@@ -57,7 +57,7 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 				return err
 			}
 			if dirs := splitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
-				return badUsage("--log-dirs has absolute paths")
+				return badUsage("--log-dirs must list absolute paths")
 			}
 			dir, err := filepath.Abs(out)
 			if err != nil {
@@ -187,7 +187,7 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 func (w *planWriter) extend(nodes []plannedNode) error {
 	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &failure{what: w.shown + " is there already, and is no plan", do: "--out names a directory that is to be made."}
+		return &failure{what: w.shown + " already exists and does not contain a plan", do: "Use --out to name a new directory."}
 	} else if err != nil {
 		return err
 	}

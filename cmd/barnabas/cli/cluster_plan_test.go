@@ -177,14 +177,14 @@ func TestPlanRefusals(t *testing.T) {
 		args, out string
 		want      string
 	}{
-		{2, "", "new", "--hosts names the machines"},
-		{2, "--hosts a,A", "new", "is there twice"},
+		{2, "", "new", "--hosts is required"},
+		{2, "--hosts a,A", "new", "is listed twice"},
 		{2, "--hosts a;b", "new", "not a host name"},
 		{2, "--hosts ../a", "new", "not a host name"},
 		{2, "--hosts a:65534", "new", "the port is from"},
 		{2, "--hosts a,b --racks x", "new", "1 rack for 2 hosts"},
 		{2, "--hosts a --log-dirs data", "new", "absolute"},
-		{1, "--hosts a", "", "is no plan"},
+		{1, "--hosts a", "", "does not contain a plan"},
 	} {
 		if out := plan(t, tt.code, append(strings.Fields(tt.args), "--out", filepath.Join(dir, tt.out))...); !strings.Contains(out, tt.want) {
 			t.Errorf("%s: %s", tt.args, out)

@@ -43,7 +43,7 @@ func (p *progress) line(now time.Time, partitions int, left int64) string {
 	text := fmt.Sprintf("%s and %s left", count(partitions, "partition"), size(left))
 	rate := float64(p.firstLeft-left) / now.Sub(p.began).Seconds()
 	if rate < 1 {
-		return text + "; the copies do not gain on the producers"
+		return text + "; copying is not catching up with the producers"
 	}
 	seconds := min(float64(left)/rate, (365 * 24 * time.Hour).Seconds())
 	return fmt.Sprintf("%s, %s a second, about %v to go", text, size(int64(rate)), time.Duration(seconds+1)*time.Second)

@@ -58,7 +58,7 @@ func (o *reassignOptions) check(topics []string) error {
 	case bools(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
 		return badUsage("it needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
 	case o.file != "" && (len(topics) > 0 || o.allTopics):
-		return badUsage("--from-file says which partitions: leave out the topics")
+		return badUsage("--from-file already names the partitions: leave out the topics")
 	case len(topics) > 0 && o.allTopics:
 		return badUsage("--all-topics and the name of a topic exclude each other")
 	case len(topics) == 0 && !o.allTopics && o.file == "" && !o.cancel:
@@ -122,7 +122,7 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*clust
 			return cancelled(chosen), nil, nil
 		case assignment != nil:
 			if len(assignment) != len(chosen) {
-				return nil, nil, badUsage("--assignment has %s, and there are %d", count(len(assignment), "partition"), len(chosen))
+				return nil, nil, badUsage("--assignment lists %s, but the command selects %d", count(len(assignment), "partition"), len(chosen))
 			}
 			var moves []replicaMove
 			for i, p := range chosen {
@@ -173,7 +173,7 @@ func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []in
 		if !p.place(t, wanted) {
 			why, do := "there are "+count(len(p.brokers), "broker")+" for them", ""
 			if len(only) == 0 && len(excluded) > 0 {
-				why += ", beside drained ones: " + numbers(excluded)
+				why += ", not counting the drained brokers " + numbers(excluded)
 				do = "Name drained brokers with --brokers, or give all of them replicas again: " + metadata.UndrainCommand
 			}
 			return nil, &failure{what: fmt.Sprintf("%s-%d cannot have %s", t.Topic, t.Partition, count(wanted, "replica")), why: why, do: do}
@@ -187,7 +187,7 @@ func (s *clusterState) cannotGet(id int32) error {
 	if s.broker(id) == nil {
 		return s.unknownBroker(id)
 	}
-	return &failure{what: fmt.Sprintf("broker %d cannot get replicas", id), why: "it does not serve"}
+	return &failure{what: fmt.Sprintf("broker %d cannot get replicas", id), why: "it is down or fenced"}
 }
 
 // given validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
@@ -345,7 +345,7 @@ func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
 	}
 	p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.Drained)...)
 	if len(p.brokers) == 0 {
-		return nil, &failure{what: cannotDrain(ids), why: "no other broker is there", do: "Add a broker first."}
+		return nil, &failure{what: cannotDrain(ids), why: "no other broker is available", do: "Add a broker first."}
 	}
 	var left examples
 	for _, id := range ids {
@@ -354,7 +354,7 @@ func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
 		}
 	}
 	if left.count > 0 {
-		return nil, &failure{what: cannotDrain(ids), why: left.appendTo(nil, "no other broker is there for a replica")[0],
+		return nil, &failure{what: cannotDrain(ids), why: left.appendTo(nil, "no other broker can take a replica")[0],
 			do: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
 	}
 	return p.moves(), nil
@@ -379,7 +379,7 @@ func (s *clusterState) drainLeaders(ids []int32) ([]replicaMove, error) {
 			left.add(t)
 		}
 		if left.count > 0 {
-			return nil, &failure{what: fmt.Sprintf("broker %d has to lead on", id), why: left.appendTo(nil, "no other replica is in sync")[0]}
+			return nil, &failure{what: fmt.Sprintf("cannot move leadership away from broker %d", id), why: left.appendTo(nil, "no other replica is in sync")[0]}
 		}
 	}
 	return p.moves(), nil

@@ -59,7 +59,7 @@ run it with --rejoin before you start them again.`,
 			r.Rejoin, r.Done = rejoin, execute
 			err = e.show(r, r.writeTo)
 			if err == nil && !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 			}
 			return err
 		},

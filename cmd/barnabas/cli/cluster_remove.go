@@ -85,7 +85,7 @@ func clusterRemoveCommand() *command {
 				}
 			}
 			if !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 			}
 			return nil
 		},
@@ -160,18 +160,18 @@ func (a *admin) remove(ctx context.Context, p *removePlan) error {
 		req.VoterID, req.VoterDirectoryID = p.Broker, p.directory
 		resp, err := request[*kmsg.RemoveRaftVoterResponse](ctx, a, req)
 		if err != nil {
-			return failed(err, "cannot take the vote of node %d", p.Broker)
+			return failed(err, "cannot remove node %d from the metadata quorum", p.Broker)
 		}
 		// A node can stop being a broker and remain a controller. Only the quorum leader knows for certain that the
 		// controller is running, and it then rejects the request.
 		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
 		if resp.ErrorCode != kerr.VoterNotFound.Code && !p.KeepsVote {
-			if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot take the vote of node %d", p.Broker); err != nil {
+			if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
 				return err
 			}
 		}
 	} else if p.Votes {
-		return &failure{what: fmt.Sprintf("cannot take the vote of node %d", p.Broker), why: "the voters of this cluster are those of controller.quorum.voters",
+		return &failure{what: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker), why: "the voters of this cluster are fixed by controller.quorum.voters",
 			do: "Remove it from there on every controller, and restart them one by one."}
 	}
 	if p.Registered {

@@ -60,8 +60,8 @@ func (s *clusterState) restartPartitions(v *restartVerdict) {
 		}
 	}
 	v.Reasons = behind.appendTo(v.Reasons, "too few other replicas are in sync")
-	v.Meanwhile = offline.appendTo(v.Meanwhile, "unavailable meanwhile, with no other replica")
-	v.Meanwhile = unwritable.appendTo(v.Meanwhile, "not writable with acks=all meanwhile, by min.insync.replicas")
+	v.Meanwhile = offline.appendTo(v.Meanwhile, "unavailable during the restart, with no other replica")
+	v.Meanwhile = unwritable.appendTo(v.Meanwhile, "not writable with acks=all during the restart, because of min.insync.replicas")
 }
 
 // restartVoter checks the metadata quorum: a majority of the voters has to stay in sync.
@@ -70,7 +70,7 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 		return
 	}
 	if s.Quorum.Leader < 0 {
-		v.Reasons = append(v.Reasons, "nobody leads the metadata quorum")
+		v.Reasons = append(v.Reasons, "the metadata quorum has no leader")
 		return
 	}
 	votes, left := false, 0 // votes is true if the broker is an in-sync voter
@@ -87,7 +87,7 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 	case left < voters-1:
 		v.Reasons = append(v.Reasons, fmt.Sprintf("%d of the %d voters of the metadata quorum are needed, and %d others are in sync", majority, voters, left))
 	default:
-		v.Meanwhile = append(v.Meanwhile, fmt.Sprintf("no change of metadata meanwhile: the quorum has %s", count(voters, "voter")))
+		v.Meanwhile = append(v.Meanwhile, fmt.Sprintf("metadata cannot change during the restart: the quorum has %s", count(voters, "voter")))
 	}
 }
 

@@ -82,7 +82,7 @@ func (s *clusterState) status() clusterStatus {
 	}
 	if q := s.Quorum; q != nil {
 		if q.Leader < 0 {
-			out.Problems = append(out.Problems, "nobody leads the metadata quorum")
+			out.Problems = append(out.Problems, "the metadata quorum has no leader")
 		}
 		for _, v := range q.Voters {
 			if s.broker(v.ID) == nil {

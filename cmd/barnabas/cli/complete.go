@@ -34,7 +34,7 @@ fish:  barnabas completion fish | source         in ~/.config/fish/config.fish`,
 			case "fish":
 				script = fishCompletion
 			default:
-				return badUsage("there is no completion for %q; there is for bash, zsh and fish", args[0])
+				return badUsage("there is no completion for %q; supported shells: bash, zsh, fish", args[0])
 			}
 			_, err := io.WriteString(e.stdout, script)
 			return err

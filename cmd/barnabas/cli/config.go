@@ -241,7 +241,7 @@ func configChanges(set, del []string) ([]configChange, error) {
 	}
 	for _, key := range del {
 		if strings.Contains(key, "=") {
-			return nil, badUsage("%q: to go back to the default only the key is needed", key)
+			return nil, badUsage("%q: to reset a setting to its default, give only the key", key)
 		}
 		changes = append(changes, configChange{kmsg.IncrementalAlterConfigOpDelete, key, nil})
 	}

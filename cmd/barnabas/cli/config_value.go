@@ -38,7 +38,7 @@ func configNumber(key, value string) (string, error) {
 			return value, nil
 		}
 		if d%u.unit != 0 {
-			return "", badUsage("%s=%s: it takes whole %s", key, value, u.name)
+			return "", badUsage("%s=%s: the value must be a whole number of %s", key, value, u.name)
 		}
 		return strconv.FormatInt(int64(d/u.unit), 10), nil
 	}

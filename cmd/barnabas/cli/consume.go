@@ -78,11 +78,11 @@ The exit code is 3 if --wait ends before --max records were read.`,
 				return badUsage("--from-beginning, --offset, --since and --tail exclude each other")
 			}
 			if o.group != "" && (len(o.partitions) > 0 || o.offset != nil || o.since != "" || o.tail >= 0) {
-				return badUsage("a group has its own partitions and offsets: of the places to start only --from-beginning goes with --group, for a group that is new")
+				return badUsage("--group cannot be combined with --partitions, --offset, --since or --tail; --from-beginning works for a new group")
 			}
 			if keys {
 				if format != "" || e.output == "json" {
-					return badUsage("--keys goes neither with --format nor with -o json")
+					return badUsage("--keys cannot be combined with --format or -o json")
 				}
 				format = `%k\t%v\n`
 			}

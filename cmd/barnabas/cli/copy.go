@@ -70,7 +70,7 @@ Within one run, equal values get equal replacements, so related records stay rel
 		},
 		run: func(e *env, args []string) (err error) {
 			if to == "" {
-				return badUsage("--to names the cluster that gets the copies")
+				return badUsage("--to is required: the address of the target cluster")
 			}
 			if c.masks, err = parseMasks(masked); err != nil {
 				return err
@@ -112,7 +112,7 @@ func (c *copying) run(patterns []string) error {
 		return err
 	}
 	if all.Cluster != "" && all.Cluster == there.Cluster {
-		return &failure{what: "cannot copy", why: "both addresses are of the same cluster"}
+		return &failure{what: "cannot copy", why: "source and target are the same cluster"}
 	}
 	names, err := chooseTopics(all.Topics, patterns)
 	if err != nil {
@@ -130,7 +130,7 @@ func (c *copying) run(patterns []string) error {
 		row, err := c.topic(all.Topics[name], there.Topics.Has(name))
 		for i, k := range c.masks.masks {
 			if row.Records > 0 && k.found == before[i].found {
-				fmt.Fprintf(c.from.stderr, "barnabas: warning: no record of %s had %s: if it has another name there, it is in the copy\n", name, k.text)
+				fmt.Fprintf(c.from.stderr, "barnabas: warning: no record of %s had %s: if the data has another name there, it was copied unmasked\n", name, k.text)
 			}
 		}
 		rows = append(rows, row)
@@ -143,7 +143,7 @@ func (c *copying) run(patterns []string) error {
 		t.row(r.Topic, number(r.Partitions), number(r.Records), number(r.Groups))
 	}
 	if unused := c.masks.unused(); unused != "" && problem == nil && slices.ContainsFunc(rows, func(r copiedTopic) bool { return r.Records > 0 }) {
-		problem = &failure{what: "no record had " + unused, do: "If the name is wrong, what it was to hide is in the copy now: delete the copied topics."}
+		problem = &failure{what: "no record had " + unused, do: "If the name is wrong, the data was copied unmasked: delete the copied topics."}
 	}
 	return errors.Join(c.from.show(rows, t.writeTo), problem)
 }
@@ -157,7 +157,7 @@ func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 		for name, t := range all {
 			matches, err := path.Match(pattern, name)
 			if err != nil {
-				return nil, badUsage("%q is no pattern: %v", pattern, err)
+				return nil, badUsage("%q is not a valid pattern: %v", pattern, err)
 			}
 			if !matches || t.IsInternal {
 				continue
@@ -191,7 +191,7 @@ func (c *copying) mayWrite(ctx context.Context, there kadm.TopicDetail, partitio
 	}
 	for _, end := range sortedOffsets(ends) {
 		if end.Err != nil {
-			return failed(end.Err, "cannot look at %s-%d in the target cluster", there.Topic, end.Partition)
+			return failed(end.Err, "cannot read the end offset of %s-%d in the target cluster", there.Topic, end.Partition)
 		}
 		if end.Offset > 0 && !c.appendTo {
 			return &failure{what: what, why: "records have been written to it in the target cluster", do: advice}

@@ -49,7 +49,7 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	run(2, "--to names", "copy", "orders*", from)
+	run(2, "--to is required", "copy", "orders*", from)
 	run(1, "no topic bills", "copy", "bills", from, to)
 	run(1, "the same cluster", "copy", "orders-eu", from, "--to="+prod.Address())
 	copied := run(0, "orders-eu", "copy", "orders*", from, to, "--groups", "--max", "5", "--since", "-1d", "--mask", "value.email", "--mask", "value.items.name", "--mask", "header.user")

@@ -103,19 +103,19 @@ func (e *env) reason(err error) (why, do string) {
 	case errors.As(err, &code):
 		return wording(code) + " (" + code.Message + ")", remedy(code)
 	case errors.As(err, &dns):
-		return "the host name " + dns.Name + " is not known", "If it is the broker's own name, its advertised.listeners may need an address that this machine knows."
+		return "the host name " + dns.Name + " is not known", "If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
 	case errors.Is(err, platform.ErrConnectionRefused):
-		return "nobody listens on " + addressOf(err, e.bootstrap), elsewhere
+		return "nothing is listening on " + addressOf(err, e.bootstrap), elsewhere
 	case errors.As(err, &authority):
-		return "the broker's certificate is signed by nobody that this client trusts", "ssl.truststore.location names the authority's certificate (PEM, PKCS12 or JKS) in the client's properties (--command-config)."
+		return "the broker's certificate is not signed by an authority that this client trusts", "ssl.truststore.location names the authority's certificate (PEM, PKCS12 or JKS) in the client's properties (--command-config)."
 	case errors.As(err, &hostname):
-		return "the broker's certificate is for another host: " + hostname.Error(), "Ask the broker by a name of its certificate, or give it a certificate with this name (barnabas cert server)."
+		return "the broker's certificate is for another host: " + hostname.Error(), "Connect with a name that is in its certificate, or give it a certificate with this name (barnabas cert server)."
 	case errors.As(err, &invalid):
-		return "the broker's certificate is not good: " + invalid.Error(), ""
+		return "the broker's certificate is invalid: " + invalid.Error(), ""
 	case errors.As(err, &op) && op.Op == "remote error":
 		return "the broker refused the TLS connection: " + op.Err.Error(), e.mismatch("A listener with ssl.client.auth=required wants a certificate that it trusts: ssl.keystore.location.")
 	case errors.Is(err, io.EOF), errors.Is(err, platform.ErrConnectionReset), errors.Is(err, platform.ErrBrokenPipe), errors.As(err, &record):
-		return "the broker at " + e.bootstrap + " closed the connection", e.mismatch("It may not be Kafka's; the broker's log tells.")
+		return "the broker at " + e.bootstrap + " closed the connection", e.mismatch("It may not be a Kafka listener; check the broker's log.")
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("no answer from %s within %v", e.bootstrap, e.timeout), "--timeout waits longer. " + elsewhere
 	case errors.As(err, &network):
@@ -144,7 +144,7 @@ func (e *env) mismatch(otherwise string) string {
 	case !r.Kafka && c.TLS != nil && len(c.TLS.Certificates) > 0:
 		return otherwise
 	}
-	return servers[0] + " " + r.String() + "; this client came with security.protocol=" + want + ". --command-config names a file of client properties."
+	return servers[0] + " " + r.String() + "; this client used security.protocol=" + want + ". --command-config names a file of client properties."
 }
 
 // wording describes an error code for users. It replaces the standard description where that speaks in protocol terms.
@@ -178,7 +178,7 @@ func remedy(code *kerr.Error) string {
 	case kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicID.Code:
 		return "`barnabas topic list` shows the topics that you may see."
 	case kerr.TopicAlreadyExists.Code:
-		return "--if-not-exists makes this no error; `barnabas topic alter` changes a topic."
+		return "--if-not-exists ignores this error; `barnabas topic alter` changes a topic."
 	case kerr.InvalidReplicationFactor.Code:
 		return "`barnabas cluster brokers` shows how many brokers there are."
 	case kerr.NonEmptyGroup.Code, kerr.UnknownMemberID.Code:
@@ -192,7 +192,7 @@ func remedy(code *kerr.Error) string {
 	case kerr.UnsupportedVersion.Code:
 		return "`barnabas cluster api-versions` shows what the broker supports."
 	case kerr.NotEnoughReplicas.Code, kerr.NotEnoughReplicasAfterAppend.Code:
-		return "min.insync.replicas asks for more brokers than are in sync; `barnabas topic describe` shows them."
+		return "min.insync.replicas requires more replicas than are in sync; `barnabas topic describe` shows them."
 	}
 	return ""
 }

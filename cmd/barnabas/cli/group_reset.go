@@ -155,7 +155,7 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 			if err := t.writeTo(w); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+			_, err := fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 			return err
 		})
 	}
@@ -341,15 +341,15 @@ func readPlan(of *resetPlan, stdin io.Reader) (map[string]map[int32]int64, error
 			}
 			fields = fields[1:]
 		} else if of.hasGroups {
-			return nil, bad("a line is group,topic,partition,offset")
+			return nil, bad("expected group,topic,partition,offset")
 		}
 		if len(fields) != 3 {
-			return nil, bad("a line is topic,partition,offset")
+			return nil, bad("expected topic,partition,offset")
 		}
 		partition, err1 := strconv.ParseInt(fields[1], 10, 32)
 		offset, err2 := strconv.ParseInt(fields[2], 10, 64)
 		if err := errors.Join(err1, err2); err != nil || partition < 0 || offset < 0 {
-			return nil, bad("partition and offset are whole numbers")
+			return nil, bad("partition and offset must be non-negative integers")
 		}
 		put(fields[0], int32(partition), offset)
 	}

@@ -138,7 +138,7 @@ func (o *producerPerf) check(e *env) error {
 	}
 	text := strings.TrimSuffix(string(content), unescape(o.delimiter))
 	if text == "" {
-		return &failure{what: "the file of the messages is empty"}
+		return &failure{what: "the payload file is empty"}
 	}
 	for _, one := range strings.Split(text, unescape(o.delimiter)) {
 		o.payloads = append(o.payloads, []byte(one))
@@ -161,7 +161,7 @@ func (o *producerPerf) clientOptions(e *env, producer map[string]string) ([]kgo.
 		}
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || n < 0 {
-			bad = badUsage("%s=%s is no number that this property can have", key, text)
+			bad = badUsage("%s=%s: the value must be a non-negative integer", key, text)
 		}
 		return int(n)
 	}

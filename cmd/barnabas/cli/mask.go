@@ -120,7 +120,7 @@ func decodeDocument(b []byte) (document any, err error) {
 		return nil, err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more follows the document")
+		return nil, errors.New("unexpected data after the JSON document")
 	}
 	return document, nil
 }

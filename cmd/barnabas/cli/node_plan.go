@@ -47,7 +47,7 @@ var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
 // parsePlannedHosts parses hosts, each with an optional port. Each host must be a different machine.
 func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 	if len(hosts) == 0 {
-		return nil, badUsage("--hosts names the machines: kafka-1,kafka-2,kafka-3")
+		return nil, badUsage("--hosts is required, for example kafka-1,kafka-2,kafka-3")
 	}
 	if len(racks) != 0 && len(racks) != len(hosts) {
 		return nil, badUsage("--racks has %s for %s", count(len(racks), "rack"), count(len(hosts), "host"))
@@ -70,7 +70,7 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 			return nil, badUsage("%s is not the address of a machine", n.Host)
 		}
 		if seen[strings.ToLower(n.Host)] {
-			return nil, badUsage("%s is there twice; `barnabas dev-cluster` runs several brokers on one machine", n.Host)
+			return nil, badUsage("%s is listed twice; `barnabas dev-cluster` runs several brokers on one machine", n.Host)
 		}
 		seen[strings.ToLower(n.Host)] = true
 		if len(racks) != 0 {

@@ -64,7 +64,7 @@ func TestRollingRestart(t *testing.T) {
 	o.run(0, "topic", "create", "orders", "-p", "6")
 	o.run(0, "topic", "create", "single", "-p", "3", "-r", "1")
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))
-	o.expect("unavailable meanwhile, with no other replica: single-", o.run(0, "cluster", "can-restart", "1", "--wait", "1m"))
+	o.expect("unavailable during the restart, with no other replica: single-", o.run(0, "cluster", "can-restart", "1", "--wait", "1m"))
 
 	brokers[0].Stop()
 	o.expect("broker 1 does not serve", o.run(0, "cluster", "status"))
@@ -181,7 +181,7 @@ func TestMoveReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.expect("done", o.run(0, "cluster", "reassign", "--from-file", file, "-x", "-w", "1m"))
-	o.expect("broker 3 cannot be drained: no other broker is there for a replica: orders-0 and 5 more", o.run(1, "cluster", "drain", "3"))
+	o.expect("broker 3 cannot be drained: no other broker can take a replica: orders-0 and 5 more", o.run(1, "cluster", "drain", "3"))
 
 	o.run(0, "cluster", "drain", "2", "--leaders", "-x")
 	if out := o.run(0, "cluster", "brokers"); !regexp.MustCompile(`(?m)^ 2 .* 0 +6 +6$`).MatchString(out) {
@@ -207,9 +207,9 @@ func TestMoveReplicas(t *testing.T) {
 		{1, "topic orders has no partition 7", []string{"orders:7", "-r", "1"}},
 		{1, "no such topic", []string{"other", "-r", "1"}},
 		{1, "two replicas on broker 1", []string{"orders:0", "--assignment", "1:1"}},
-		{2, "--assignment has 1 partition, and there are 6", []string{"orders", "--assignment", "1"}},
+		{2, "--assignment lists 1 partition, but the command selects 6", []string{"orders", "--assignment", "1"}},
 		{1, "cannot read the plan", []string{"--from-file", "missing.json"}},
-		{2, "--wait goes with --execute", []string{"orders", "-r", "1", "--wait", "1s"}},
+		{2, "--wait requires --execute", []string{"orders", "-r", "1", "--wait", "1s"}},
 	} {
 		o.expect(bad.text, o.run(bad.code, append([]string{"cluster", "reassign"}, bad.args...)...))
 	}
@@ -217,7 +217,7 @@ func TestMoveReplicas(t *testing.T) {
 	// A move waits while no live broker has the data to copy, and can be cancelled.
 	o.run(0, "topic", "create", "single", "--assignment", "3")
 	brokers[2].Stop()
-	o.expect("copied only when a broker is back", o.run(4, "cluster", "reassign", "single", "--brokers", "1", "-x", "-w", "1ms"))
+	o.expect("cannot be copied until a broker with an in-sync replica is back", o.run(4, "cluster", "reassign", "single", "--brokers", "1", "-x", "-w", "1ms"))
 	o.expect("1 being reassigned", o.run(0, "cluster", "status"))
 	o.run(0, "cluster", "reassign", "--cancel", "-x", "-w", "1m")
 	o.expect("0 being reassigned", o.run(0, "cluster", "status"))
@@ -324,7 +324,7 @@ func TestGiveUpLostPartition(t *testing.T) {
 	o.run(0, "produce", "single", "lost")
 	brokers[1].Stop()
 	o.expect("without a leader: single-0", o.run(0, "cluster", "status"))
-	o.expect("copied only when a broker is back", o.run(4, "cluster", "drain", "2", "-x", "-w", "1ms"))
+	o.expect("cannot be copied until a broker with an in-sync replica is back", o.run(4, "cluster", "drain", "2", "-x", "-w", "1ms"))
 	o.expect("needs the topics", o.run(2, "cluster", "elect", "--unclean"))
 	o.expect("nothing was changed", o.run(0, "cluster", "elect", "--unclean", "single"))
 	o.run(0, "cluster", "elect", "--unclean", "single", "-x")

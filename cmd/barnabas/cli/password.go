@@ -33,7 +33,7 @@ const passwordMaxBytes = 4096
 // read returns the password, and reports whether it was generated and therefore has to be shown.
 func (p *passwordSource) read(e *env, user string) (password string, made bool, err error) {
 	if n := bools(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
-		return "", false, badUsage("only one of --password-file, --password-env, --password-stdin and --generate")
+		return "", false, badUsage("use only one of --password-file, --password-env, --password-stdin and --generate")
 	}
 	switch {
 	case p.generate:

@@ -72,7 +72,7 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 				return err
 			}
 			if o.keySeparator != "" && (o.json || o.hasKey) {
-				return badUsage("--key-separator goes neither with --json nor with --key")
+				return badUsage("--key-separator cannot be combined with --json or --key")
 			}
 			o.keySeparator = unescape(o.keySeparator)
 			if err := o.schemas.open(e, o.topic); err != nil {
@@ -81,7 +81,7 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 			var in io.Reader = e.stdin
 			switch {
 			case len(args) > 1 && o.file != "":
-				return badUsage("either values or --file")
+				return badUsage("give either values as arguments or --file, not both")
 			case len(args) > 1:
 				in = strings.NewReader(strings.Join(args[1:], "\x00") + "\x00") // separated by zero bytes, because a value may contain newlines
 				o.zeroEnds = true
@@ -261,7 +261,7 @@ func (o *produceOptions) record(line []byte) (*kgo.Record, error) {
 			r.Value = o.bytes(line)
 			break
 		} else if !ok {
-			return nil, fmt.Errorf("the key separator %q is not in it", o.keySeparator)
+			return nil, fmt.Errorf("the line does not contain the key separator %q", o.keySeparator)
 		}
 		r.Key, r.Value = o.bytes(key), o.bytes(value)
 	default:

@@ -138,7 +138,7 @@ func (r *restoring) run(execute bool) error {
 		return err
 	}
 	if !execute {
-		fmt.Fprintln(e.stderr, "nothing was changed: --execute does it")
+		fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (r *restoring) check(ctx context.Context, t *savedTopic) error {
 	groups, err := r.target.ListGroups(ctx)
 	for _, o := range t.Offsets {
 		if g, known := groups[o.Group]; known && g.State != "Empty" && g.State != "Dead" {
-			return &failure{what: "cannot restore " + t.Name, why: "group " + o.Group + " has members, and its offsets are to change", do: "Stop the group's consumers first."}
+			return &failure{what: "cannot restore " + t.Name, why: "group " + o.Group + " has members, so its offsets cannot be restored", do: "Stop the group's consumers first."}
 		}
 	}
 	return failed(err, "cannot list groups")
@@ -258,7 +258,7 @@ func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
 			inOrder += n
 		}
 		if inOrder < t.Records {
-			fmt.Fprintf(r.to.stderr, "barnabas: warning: other producers have written to %s during the restore; groups go on at the first such record at the latest, and may read records twice\n", printable(t.Name))
+			fmt.Fprintf(r.to.stderr, "barnabas: warning: other producers have written to %s during the restore; groups resume no later than the first such record, and may read records twice\n", printable(t.Name))
 		}
 		for _, g := range groups {
 			if g.to < 0 || g.to > own[g.partition] {
@@ -329,7 +329,7 @@ func (r *restoring) readRecords(t *savedTopic, send func(*kgo.Record) error) err
 		}
 		record, err := line.record()
 		if err != nil || line.Offset == nil {
-			return errors.Join(errors.New(t.File+" has a line that is no record"), err)
+			return errors.Join(errors.New(t.File+" has a line that is not a valid record"), err)
 		}
 		record.Topic, record.Offset = t.Name, *line.Offset
 		if err := send(record); err != nil {

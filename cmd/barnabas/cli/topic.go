@@ -88,7 +88,7 @@ func topicCreateCommand() *command {
 				return err
 			}
 			if assignment != nil && (o.partitions >= 0 || o.replicas >= 0) {
-				return badUsage("--assignment says it all: leave out --partitions and --replicas")
+				return badUsage("--assignment cannot be combined with --partitions or --replicas")
 			}
 			return e.asking(func(ctx context.Context, a *admin) error {
 				created, err := a.createTopics(ctx, names, o.partitions, o.replicas, assignment, configs, o.validateOnly)

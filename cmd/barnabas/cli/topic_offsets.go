@@ -227,7 +227,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 	}
 	slices.Sort(partitions)
 	if offset >= 0 && len(only) == 0 && len(partitions) > 1 {
-		return badUsage("topic %s has %d partitions: --partitions says in which offset %d is meant", topic, len(partitions), offset)
+		return badUsage("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
 	}
 	before := kadm.Offsets{}
 	if offset >= 0 {

@@ -179,7 +179,7 @@ option with Apache Kafka, which would treat the hash itself as the password.`,
 		},
 		run: func(e *env, args []string) error {
 			if strings.ContainsAny(args[0], " \t\"'=;") {
-				return badUsage("the name of an option cannot have one of the characters in %q", args[0])
+				return badUsage("the user name %q must not contain whitespace, quotes, = or ;", args[0])
 			}
 			if iterations == 0 {
 				iterations = plainIterations
@@ -254,7 +254,7 @@ func (e *env) warnOfEavesdroppers() {
 		if err == nil && (host == "localhost" || err2 == nil && address.IsLoopback()) {
 			continue
 		}
-		fmt.Fprintln(e.stderr, "barnabas: warning: the connection is not encrypted, and who reads it can log in as the user")
+		fmt.Fprintln(e.stderr, "barnabas: warning: the connection is not encrypted; an eavesdropper could log in as the user")
 		return
 	}
 }

@@ -49,7 +49,7 @@ func (r *reader) bearer() (sasl.Mechanism, error) {
 	case endpoint != "":
 		u, err := url.Parse(endpoint)
 		if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-			return nil, errors.New("sasl.oauthbearer.token.endpoint.url is no URL of https or file")
+			return nil, errors.New("sasl.oauthbearer.token.endpoint.url must be an https, http or file URL")
 		}
 		e := &tokenEndpoint{url: endpoint, id: l.text("clientId"), secret: l.text("clientSecret"), scope: l.text("scope"),
 			encodes: strings.EqualFold(r.values["sasl.oauthbearer.header.urlencode"], "true")}
@@ -124,7 +124,7 @@ func (e *tokenEndpoint) fetch(ctx context.Context) (string, error) {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", errors.New("sasl.oauthbearer.token.endpoint.url cannot be asked")
+		return "", errors.New("sasl.oauthbearer.token.endpoint.url is not a usable URL")
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set("Accept", "application/json")
@@ -134,7 +134,7 @@ func (e *tokenEndpoint) fetch(ctx context.Context) (string, error) {
 	}
 	req.SetBasicAuth(id, secret)
 	client := &http.Client{Transport: e.transport, Timeout: endpointTimeout, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return errors.New("the token endpoint redirects, and the secret goes nowhere else")
+		return errors.New("the token endpoint redirects; refusing to send the client secret to another address")
 	}}
 	resp, err := client.Do(req)
 	if err != nil {

@@ -85,7 +85,7 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 	if text := r.values["request.timeout.ms"]; text != "" {
 		ms, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || ms < 0 {
-			return nil, fmt.Errorf("request.timeout.ms=%s is no number of milliseconds", text)
+			return nil, fmt.Errorf("request.timeout.ms=%s is not a number of milliseconds", text)
 		}
 		c.RequestTimeout = time.Duration(ms) * time.Millisecond
 	}
@@ -113,7 +113,7 @@ func (r *reader) protocol(c *Client) error {
 		if strings.EqualFold(p.String(), name) {
 			c.Protocol = p
 			if !p.SASL() && (r.values["sasl.jaas.config"] != "" || r.values["sasl.mechanism"] != "") {
-				return fmt.Errorf("sasl.* is set, and security.protocol=%s has no SASL: SASL_SSL is meant, or SASL_PLAINTEXT", p)
+				return fmt.Errorf("sasl.* is set, but security.protocol=%s has no SASL: use SASL_SSL or SASL_PLAINTEXT", p)
 			}
 			return nil
 		}

@@ -63,12 +63,12 @@ func TestWhatWouldConnectLessSafelyThanAskedIsRefused(t *testing.T) {
 		{"security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-256\n" + plainLogin, "needs org.apache.kafka.common.security.scram"},
 		{"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n" + strings.TrimSuffix(plainLogin, ";"), "sasl.jaas.config"},
 		{"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n" + bearerLogin + ";", "there is no token"},
-		{"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=ftp://x\n" + bearerLogin + ";", "no URL"},
+		{"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=ftp://x\n" + bearerLogin + ";", "must be an https, http or file URL"},
 		{"security.protocol=SSL\nssl.truststore.location=/nowhere/ca.pem", "/nowhere/ca.pem"},
 		{"security.protocol=SSL\nssl.endpoint.identification.algorithm=ldaps", "neither https nor empty"},
 		{"security.protocol=SASL_SSL\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required;", "sasl.kerberos.service.name"},
 		{"security.protocol=SASL_SSL\nsasl.kerberos.service.name=kafka\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required;", "useTicketCache"},
-		{"request.timeout.ms=soon", "no number"},
+		{"request.timeout.ms=soon", "not a number"},
 	} {
 		_, err := parse(t, tt.properties)
 		if err == nil || !strings.Contains(err.Error(), tt.want) {

@@ -42,7 +42,7 @@ func (x *examination) controllers(ctx context.Context) {
 		name, protocol = own.Name, own.Protocol
 		if !x.running && own.Port != 0 {
 			if err := x.s.Listen(ctx, address(*own)); err != nil {
-				x.add("controllers", Problem, "Stop what has the port, or take another one.", "controller listener %s cannot bind %s: %v", own.Name, address(*own), err)
+				x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", own.Name, address(*own), err)
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func (x *examination) controllers(ctx context.Context) {
 		x.advertisedController(at)
 		if own != nil && v.ID >= 0 && v.ID == b.NodeID {
 			if v.Port != own.Port && own.Port != 0 {
-				x.add("controllers", Warning, "Both are the same, unless something in between translates ports.", "others look for this controller at %s, and listener %s binds port %d", at, own.Name, own.Port)
+				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.", "others look for this controller at %s, and listener %s binds port %d", at, own.Name, own.Port)
 			}
 			continue
 		}
@@ -71,7 +71,7 @@ func (x *examination) advertisedController(at string) {
 			continue
 		}
 		if host, port := x.advertised(l); strings.EqualFold(net.JoinHostPort(host, port), at) {
-			x.add("listener", Problem, "advertised.listeners has the port that listener "+l.Name+" binds.", "listener %s tells clients %s, where a controller listens: it serves no clients", l.Name, at)
+			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.", "listener %s tells clients %s, where a controller listens: it serves no clients", l.Name, at)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (x *examination) controller(ctx context.Context, dialer *interbroker.Dialer
 	}
 	if net.ParseIP(host) == nil {
 		if _, err := x.s.Resolve(ctx, host); err != nil {
-			x.add("controllers", Problem, "controller.quorum.voters names hosts that all nodes can resolve.", "controller %s: the name cannot be resolved here: %v", at, err)
+			x.add("controllers", Problem, "controller.quorum.voters must name hosts that all nodes can resolve.", "controller %s: the name cannot be resolved here: %v", at, err)
 			return
 		}
 	}
@@ -96,9 +96,9 @@ func (x *examination) controller(ctx context.Context, dialer *interbroker.Dialer
 	case err == nil:
 		x.add("controllers", OK, "", "controller %s answers", at)
 	case errors.Is(err, platform.ErrConnectionRefused), errors.As(err, &name) && name.Op == "dial", errors.Is(err, context.DeadlineExceeded):
-		x.add("controllers", Warning, "A new cluster begins when all controllers run, and needs most of them later.", "controller %s cannot be reached: %v", at, err)
+		x.add("controllers", Warning, "A new cluster needs all controllers to start, and a majority afterwards.", "controller %s cannot be reached: %v", at, err)
 	default:
-		x.add("controllers", Problem, "All nodes have the same barnabas.cluster.secret, or log in as the controller listener asks.", "controller %s refuses this node: %v", at, err)
+		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.", "controller %s refuses this node: %v", at, err)
 	}
 }
 

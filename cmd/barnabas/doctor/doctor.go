@@ -171,7 +171,7 @@ func (x *examination) acls() {
 	}
 	users, err := acl.ParseSuperUsers(a.SuperUsers)
 	if err != nil {
-		x.add("acl", Problem, "It is super.users=User:admin;User:broker.", "super.users: %v", err)
+		x.add("acl", Problem, "The format is super.users=User:admin;User:broker.", "super.users: %v", err)
 		return
 	}
 	if _, err := acl.ParseGroups(a.PrincipalGroups); err != nil {
@@ -186,7 +186,7 @@ func (x *examination) acls() {
 		}
 	}
 	if len(users) == 0 && !a.AllowEveryoneIfNoACLFound {
-		x.add("acl", Problem, "super.users=User:NAME, with the name that an administrator logs in by.", "ACLs are on and there is no super user: nobody can create the first ACL")
+		x.add("acl", Problem, "super.users=User:NAME, with the name that an administrator logs in by.", "ACLs are on and there is no super user: no client can create the first ACL")
 		return
 	}
 	x.add("acl", OK, "", "%d super users", len(users))

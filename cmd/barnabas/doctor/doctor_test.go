@@ -147,7 +147,7 @@ func TestEachAilmentIsFound(t *testing.T) {
 				return nil
 			}
 		}},
-		{name: "console without users", status: Problem, text: "nobody can log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
+		{name: "console without users", status: Problem, text: "no client can log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
 		{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
 		{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *patient) {
 			if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
@@ -240,7 +240,7 @@ func TestEachAilmentIsFound(t *testing.T) {
 		{name: "nowhere to record to", status: Problem, text: "barnabas.audit.log.file", more: []string{"barnabas.audit.log.file=/nowhere/audit.log"}, system: func(s *System) {
 			s.Writable = func(dir string) bool { return dir != "/nowhere" }
 		}},
-		{name: "no super user", status: Problem, text: "nobody can create the first ACL", more: []string{"super.users="}},
+		{name: "no super user", status: Problem, text: "no client can create the first ACL", more: []string{"super.users="}},
 		{name: "commas", status: Warning, text: "is one principal", more: []string{"super.users=User:a,User:b"}},
 		{name: "bad super user", status: Problem, text: "super.users", more: []string{"super.users=admin"}},
 		{name: "directory not writable", status: Problem, text: "cannot be made", system: func(s *System) { s.Writable = func(string) bool { return false } }},

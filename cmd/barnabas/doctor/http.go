@@ -42,7 +42,7 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	}
 	tokens := (provider || l.Name != config.ConsoleListener) && x.hasMechanism("OAUTHBEARER")
 	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && !x.hasMechanism("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512") {
-		x.add("listener", Problem, "Enable PLAIN or SCRAM on a listener, or use HTTPS with client certificates.", "%s: no listener has users with passwords, so nobody can log in", key)
+		x.add("listener", Problem, "Enable PLAIN or SCRAM on a listener, or use HTTPS with client certificates.", "%s: no listener has users with passwords, so no client can log in", key)
 		return
 	}
 	x.add("listener", OK, "", "%s: %s", key, address(l))

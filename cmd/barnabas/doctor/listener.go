@@ -42,7 +42,7 @@ func (x *examination) listener(ctx context.Context, l config.Listener) {
 		case m.Err != nil:
 			x.add("sasl", Problem, "", "listener %s: %s: %v", l.Name, m.Name, m.Err)
 		case m.Name == "PLAIN" && x.noUsers(l):
-			x.add("sasl", Warning, `user_NAME="password" in the options of its PlainLoginModule.`, "listener %s: PLAIN has no users: nobody can log in by it", l.Name)
+			x.add("sasl", Warning, `user_NAME="password" in the options of its PlainLoginModule.`, "listener %s: PLAIN has no users: no client can log in with it", l.Name)
 		default:
 			x.add("sasl", OK, "", "listener %s: %s", l.Name, m.Name)
 		}
@@ -103,7 +103,7 @@ func (x *examination) advertisement(ctx context.Context, l config.Listener, runn
 	told := net.JoinHostPort(host, port)
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.IsLoopback() && !isLoopback(l.Host) {
-			x.add("listener", Warning, "advertised.listeners names the address that clients use.", "listener %s tells clients %s, a loopback address: clients on other machines cannot connect", l.Name, told)
+			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s tells clients %s, a loopback address: clients on other machines cannot connect", l.Name, told)
 		}
 		return
 	}
@@ -113,7 +113,7 @@ func (x *examination) advertisement(ctx context.Context, l config.Listener, runn
 	addresses, err := x.s.Resolve(ctx, host)
 	switch {
 	case err != nil:
-		status, do := Problem, "advertised.listeners names a host that clients can resolve."
+		status, do := Problem, "advertised.listeners must name a host that clients can resolve."
 		if l.AdvertisedHost == "" {
 			do = "It is this machine's own name. " + do
 		}
@@ -170,7 +170,7 @@ func (x *examination) certificate(l config.Listener, s *tlsconf.Server) {
 		if err := leaf.VerifyHostname(host); err != nil {
 			do := "Get a certificate for the host that advertised.listeners names: barnabas cert server, for tests."
 			if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 {
-				do = "It has no subject alternative name; its CN counts for Java's clients only. " + do
+				do = "It has no subject alternative name; only Java clients fall back to its CN. " + do
 			}
 			x.add("certificate", Problem, do, "listener %s tells clients %s, and the certificate is not for it: %v", l.Name, host, err)
 			return

@@ -168,7 +168,7 @@ func (c *command) readStopped(ctx context.Context) (*zkstore.Metadata, error) {
 		for _, b := range m.Brokers {
 			ids = append(ids, fmt.Sprint(b.ID))
 		}
-		return nil, fmt.Errorf("stop all brokers first; in ZooKeeper there are still %s. One that was killed stays there until its session has expired", strings.Join(ids, ", "))
+		return nil, fmt.Errorf("stop all brokers first; still registered in ZooKeeper: %s. A broker that was killed stays registered until its session has expired", strings.Join(ids, ", "))
 	}
 	if len(m.Unfinished) > 0 {
 		return nil, fmt.Errorf("start the brokers again and wait until this is done:\n  %s", strings.Join(m.Unfinished, "\n  "))

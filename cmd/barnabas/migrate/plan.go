@@ -113,7 +113,7 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 		}
 		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, start Barnabas with the same server.properties and data directories, and ask again.\n", next)
 		if n := counts[next].alone; n > 0 {
-			fmt.Fprintf(&out, "Meanwhile %d partitions cannot be used that have no replica elsewhere.\n", n)
+			fmt.Fprintf(&out, "While it is stopped, %d partitions that have no other replica are unavailable.\n", n)
 		}
 		fmt.Fprintf(&out, "To go back: stop Barnabas there and start Apache Kafka again.\n")
 		return out.String(), true

@@ -83,7 +83,7 @@ func become(uid, gid int) error {
 		err = syscall.Setuid(uid)
 	}
 	if err != nil {
-		return fmt.Errorf("act as the user with the id %d, whom the directory belongs to: %w", uid, err)
+		return fmt.Errorf("switch to user id %d, the owner of the directory: %w", uid, err)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func MetadataDir(c *config.Config) (string, error) {
 type ApacheDirError struct{ Dir string }
 
 func (e *ApacheDirError) Error() string {
-	return fmt.Sprintf("%s holds the data of an Apache Kafka cluster, which is converted only on demand: there is no way back, Apache Kafka cannot go on with what Barnabas has written. "+
+	return fmt.Sprintf("%s holds the data of an Apache Kafka cluster, which is converted only on request: there is no way back, because Apache Kafka cannot use the directory afterwards. "+
 		"To convert it, stop all nodes of the cluster, copy their data directories, and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
 }
 

@@ -75,7 +75,7 @@ func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int
 	}
 	id, err := zkstore.DrawBrokerID(ctx, options, c.Broker().ZooKeeper.ReservedBrokerMaxID)
 	if err != nil {
-		return -1, fmt.Errorf("draw a broker id from ZooKeeper: %w", err)
+		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", err)
 	}
 	logger.Info("This broker has drawn an id from ZooKeeper", "broker", id)
 	return id, nil
@@ -111,7 +111,7 @@ func (s *Server) openZooKeeper(ctx context.Context, c *config.Config, running *a
 			err, b.ZooKeeper.Connect)
 	}
 	if n := s.logs.Count(); n > 0 && opened.Image().TopicCount() == 0 {
-		return errors.Join(fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the path behind the addresses right?",
+		return errors.Join(fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
 			n, b.ZooKeeper.Connect), opened.Close())
 	}
 	s.store = opened
