@@ -167,7 +167,10 @@ func (o *aclOptions) entries(operations []acl.Operation) ([]acl.Binding, error) 
 	if err := add(acl.Allow, o.allowPrincipals, o.allowHosts); err != nil {
 		return nil, err
 	}
-	return list, add(acl.Deny, o.denyPrincipals, o.denyHosts)
+	if err := add(acl.Deny, o.denyPrincipals, o.denyHosts); err != nil {
+		return nil, err
+	}
+	return list, nil
 }
 
 // named returns the operations given with --operation, or All if there are none.

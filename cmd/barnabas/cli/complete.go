@@ -82,7 +82,7 @@ func (e *env) candidates(before []string, last string) []string {
 		if len(before) == 0 {
 			names := c.subNames()
 			if c.name == "barnabas" {
-				names = append(names, "start", "doctor", "migrate", "version", "help")
+				names = append(names, "start", "dev-cluster", "test-broker", "doctor", "debug", "migrate", "version", "help")
 			}
 			return names
 		}

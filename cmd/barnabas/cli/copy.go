@@ -75,6 +75,9 @@ Within one run, equal values get equal replacements, so related records stay rel
 			if c.masks, err = parseMasks(masked); err != nil {
 				return err
 			}
+			if replicas < -1 || replicas != int32(int16(replicas)) {
+				return badUsage("a topic cannot have %d replicas", replicas)
+			}
 			c.replicas = int16(replicas)
 			c.from = e
 			if from != "" {
