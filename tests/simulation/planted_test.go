@@ -43,7 +43,8 @@ var plantedBugs = []plantedBug{
 	{"remembers producers' batches that were cut off", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
 	{"keeps the leader epochs of what was cut off", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/load.go", "	if r.note != nil {\n		r.epochs.replace", "	if r.note != nil && !BUG {\n		r.epochs.replace"},
+	{"forgets leader epochs when it is killed", "log/load.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
+		"		if !BUG {\n			r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n		}\n"},
 	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
 	{"trusts the page cache after a power cut", "log/progress.go", `if p.bootID == "" || len(b) < len(header) || string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`,
 		`if p.bootID == "" || len(b) < len(header) || !BUG && string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`},
@@ -173,6 +174,16 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		t.Logf("%-60s history %3s: %s", bug.name, found[1], found[2])
 	}
 	t.Logf("%d of %d planted bugs are caught", caught, len(plantedBugs)-1)
+}
+
+// The bugs are planted by text, and only on demand. This test notices a change of that text at once.
+func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
+	for _, bug := range plantedBugs {
+		source, err := os.ReadFile(filepath.Join("..", "..", bug.file))
+		if err != nil || !strings.Contains(string(source), bug.old) {
+			t.Errorf("the bug %q has no place in %s any more: plant it elsewhere (%v)", bug.name, bug.file, err)
+		}
+	}
 }
 
 // TestUntilViolation is what TestPlantedBugsAreCaught runs.
