@@ -43,6 +43,7 @@ func run() error {
 		rounds     = flag.Int("rounds", 1, "how often to go through all brokers")
 		warm       = flag.Duration("warm", 25*time.Second, "load before the first measurement of Apache's brokers, whose compiler needs it; the others get a fifth")
 		measure    = flag.Duration("measure", 5*time.Second, "how long each load is measured")
+		equalRate  = flag.Int("equal-rate", 3000, "requests a second of the scenario equal-rate")
 		partitions = flag.Int("partitions", 10_000, "partitions of the scenario with many")
 		apacheMany = flag.Int("apache-partitions", 0, "the same for Apache's brokers, if it is less: they refuse 10,000 in one request")
 		fill       = flag.Float64("fill", 1, "GB on disk when the broker is killed; with -cluster: on each broker in the scenarios grow and refill")
@@ -118,7 +119,7 @@ func run() error {
 		}
 		for _, name := range order {
 			b := &bench{cache: cache, kind: peers.Kind(name), dir: filepath.Join(*dir, fmt.Sprintf("%s-%d", name, round)),
-				other: *other, image: *image, warm: *warm, measure: *measure, partitions: *partitions, fillBytes: int64(*fill * 1e9), table: &t}
+				other: *other, image: *image, warm: *warm, measure: *measure, rate: *equalRate, partitions: *partitions, fillBytes: int64(*fill * 1e9), table: &t}
 			if !b.kind.IsApache() {
 				b.warm /= 5
 			} else if *apacheMany > 0 {

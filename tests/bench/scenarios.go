@@ -34,6 +34,7 @@ type bench struct {
 	image      string // archive of the image that the scenario start runs; "" for none
 	warm       time.Duration
 	measure    time.Duration
+	rate       int // requests a second of the scenario equal-rate
 	partitions int
 	fillBytes  int64
 	table      *table
@@ -73,7 +74,7 @@ var scenarios = []scenario{
 	{name: "fetch", about: "fetch from the page cache, 1 MB and 16 KB per request, 4 connections", run: func(ctx context.Context, b *bench) error { return b.fetch(ctx) }},
 	{name: "e2e", about: "end to end latency at 1,000 records a second", run: func(ctx context.Context, b *bench) error { return b.endToEnd(ctx) }},
 	{name: "fan-out", about: "50 consumers at the end of one partition, 200 records a second", run: func(ctx context.Context, b *bench) error { return b.fanOut(ctx) }},
-	{name: "equal-rate", about: "latency of 16 KB requests at 3,000 a second, whatever the broker could take", run: func(ctx context.Context, b *bench) error { return b.equalRate(ctx) }},
+	{name: "equal-rate", about: "latency of 16 KB requests at the rate of -equal-rate, whatever the broker could take", run: func(ctx context.Context, b *bench) error { return b.equalRate(ctx) }},
 	{name: "compaction", about: "580 MB with four records of each key", run: func(ctx context.Context, b *bench) error { return b.compaction(ctx) }},
 	{name: "transactions", about: "one producer, 10 records on 3 partitions in each", run: func(ctx context.Context, b *bench) error { return b.transactions(ctx) }},
 	{name: "groups", about: "500 members and 1,000 partitions, classic and consumer protocol", once: true, run: func(ctx context.Context, b *bench) error { return b.groups(ctx) }},
@@ -549,7 +550,7 @@ func (b *bench) equalRate(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	load := replay.Load{Addr: b.addr, Topic: "equal-rate", Acks: 1, Partitions: 4, Connections: 4, Records: 16, RecordSize: 1024, Rate: 3000, Duration: b.measure / 2}
+	load := replay.Load{Addr: b.addr, Topic: "equal-rate", Acks: 1, Partitions: 4, Connections: 4, Records: 16, RecordSize: 1024, Rate: b.rate, Duration: b.measure / 2}
 	if _, err := replay.Paced(ctx, load); err != nil { // warm
 		return err
 	}
@@ -558,8 +559,8 @@ func (b *bench) equalRate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add("16 KB at 3,000/s: p50", "ms", ms(stats.Latency.Quantile(.5)))
-	b.add("16 KB at 3,000/s: p99", "ms", ms(stats.Latency.Quantile(.99)))
+	b.add(fmt.Sprintf("16 KB at %d/s: p50", b.rate), "ms", ms(stats.Latency.Quantile(.5)))
+	b.add(fmt.Sprintf("16 KB at %d/s: p99", b.rate), "ms", ms(stats.Latency.Quantile(.99)))
 	return nil
 }
 
