@@ -3,6 +3,7 @@ package httpapi
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -119,18 +120,20 @@ func (s *Server) credentials() string {
 
 // byHeader authenticates a request by its Authorization header.
 func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
-	given := s.digest(header)
-	if c.login.credentials == given && time.Now().Before(c.login.until) {
+	given, now := s.digest(header), s.opts.Context.Clock.Now()
+	renews := c.login.credentials == given
+	if renews && now.Before(c.login.until) {
 		return c.login.principal, true
 	}
 	c.login = login{}
-	next := login{credentials: given, until: time.Now().Add(loginLifetime)}
+	next := login{credentials: given, until: now.Add(loginLifetime)}
 	var failure *refusal
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
 		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
-		if wait > 0 {
+		if wait > 0 && !renews { // the guesses of other clients must not stop one that has proved its password
+			s.failed(c, "Basic", errTooManyGuesses)
 			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 			return auth.Principal{}, false
 		}
@@ -161,6 +164,8 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	return auth.Principal{}, false
 }
 
+var errTooManyGuesses = errors.New("too many wrong logins from this network: the credentials were not checked")
+
 // tooManyGuesses sets the header that tells a client how long to wait, and returns the same as a sentence.
 func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 	seconds := int(wait/time.Second) + 1
@@ -168,11 +173,13 @@ func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 	return fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds)
 }
 
-// checkPassword checks a name and a password, and records the login.
+// checkPassword checks a name and a password, and records the login. A password that cannot be checked now is a guess too:
+// the right one may need no hash, and would then have been accepted.
 func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (auth.Principal, *refusal) {
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
 		if temporary {
+			s.failed(c, mechanism, err)
 			return auth.Principal{}, &refusal{http.StatusServiceUnavailable, "the password cannot be checked now", true}
 		}
 		s.failedSlowly(r, c, mechanism, err)

@@ -122,8 +122,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was begun in another browser: log in again")
 		return
 	}
-	network := auth.NetworkOf(c.address)
-	if !s.mayGuess(w, r, network, providerGuess) { // rate-limited, because any client can make the broker contact the provider
+	if !s.mayGuess(w, r, c, "OIDC", providerGuess) { // rate-limited, because any client can make the broker contact the provider
 		return
 	}
 	who, err := s.providerIdentity(r, c, a, q)
@@ -132,7 +131,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		site.Public(w, r, http.StatusUnauthorized, "the login at the provider has failed; the broker's log says why")
 		return
 	}
-	s.guesses.succeeded(network, providerGuess, time.Now())
+	s.guesses.succeeded(auth.NetworkOf(c.address), providerGuess, time.Now())
 	c.login.known = false // make record write a new audit event for this login
 	f := s.record(c, "OIDC", who.Principal)
 	c.login.known = false // later requests on this connection may belong to another session, or to none

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -239,15 +238,14 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, http.StatusUnauthorized, "the name or the password is wrong")
 		return
 	}
-	network := auth.NetworkOf(c.address)
-	if !s.mayGuess(w, r, network, user) {
+	if !s.mayGuess(w, r, c, "form", user) {
 		return
 	}
 	unchanged := s.opts.Passwords.Unchanged(user)
 	who, f := s.checkPassword(r, c, "form", user, password)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
-	if f == nil || f.status != http.StatusUnauthorized {
-		s.guesses.succeeded(network, user, time.Now())
+	if f == nil || f == errUnrecorded {
+		s.guesses.succeeded(auth.NetworkOf(c.address), user, time.Now())
 	}
 	if f != nil {
 		site.Public(w, r, f.status, f.message)
@@ -258,9 +256,10 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 
 // mayGuess applies the rate limit on failed logins to a login attempt. If it reports false, it has already refused the
 // request.
-func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, network netip.Addr, user string) bool {
-	wait := s.guesses.begin(network, user, time.Now())
+func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, c *connection, mechanism, user string) bool {
+	wait := s.guesses.begin(auth.NetworkOf(c.address), user, time.Now())
 	if wait > 0 {
+		s.failed(c, mechanism, errTooManyGuesses)
 		s.opts.Site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 	}
 	return wait <= 0

@@ -1,9 +1,13 @@
 package registry_test
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 )
@@ -33,5 +37,44 @@ func TestGuessingPasswordsByBasicIsSlow(t *testing.T) {
 	}
 	if got := status("alice:secret"); got != 200 {
 		t.Errorf("another user: status %d", got)
+	}
+}
+
+func TestGuessesDoNotStopAConnectionThatHasLoggedIn(t *testing.T) {
+	b := guarded(t)
+	address := b.Broker().HTTPAddress("HTTP")
+	connect := func() (ask func(password string) (status int)) {
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		answers := bufio.NewReader(c)
+		return func(password string) int {
+			r, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+address+"/schemas/types", nil)
+			r.SetBasicAuth("bob", password)
+			r.Write(c)
+			response, err := http.ReadResponse(answers, r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close() // reads the rest
+			return response.StatusCode
+		}
+	}
+	running := connect()
+	running("secret")
+	b.Advance(6 * time.Minute) // the password has to be checked again
+	tries := 1
+	for ; connect()(fmt.Sprint("guess", tries)) != 429; tries++ {
+		if tries == 50 {
+			t.Fatal("50 guesses are checked")
+		}
+	}
+	if got := running("secret"); got != 200 {
+		t.Errorf("the connection that has logged in: status %d", got)
+	}
+	if n := b.Broker().Sockets.Metrics.FailedAuthentications.Load(); int(n) != tries {
+		t.Errorf("%d of %d failed logins are noted", n, tries)
 	}
 }
