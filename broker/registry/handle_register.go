@@ -178,7 +178,10 @@ func (c *call) register() (any, error) {
 	if known != nil {
 		return idAnswer{known.Schema.ID}, nil
 	}
-	if err := c.checkContext(); err != nil {
+	if err := c.checkAddition(); err != nil {
+		return nil, err
+	}
+	if err := c.checkBesideImport(); err != nil {
 		return nil, err
 	}
 	var id int

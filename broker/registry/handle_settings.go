@@ -54,7 +54,7 @@ func (c *call) putLevel() (any, error) {
 	for {
 		mayAlter, err := c.mayPutLevel(level)
 		if err == nil {
-			err = c.checkContext()
+			err = c.checkAddition()
 		}
 		if err != nil {
 			return nil, err
@@ -109,6 +109,9 @@ func (c *call) deleteLevel() (any, error) {
 	var before Level
 	err := c.who.Administer(c.resource(), "compatibility=", func() error {
 		return c.change(func(s *State) (records []record, err error) {
+			if err := s.checkWritable(c.subject); err != nil {
+				return nil, err
+			}
 			before, records, err = s.removeLevel(c.subject)
 			return records, err
 		})
@@ -155,7 +158,7 @@ func (c *call) putMode() (any, error) {
 	case name != modeReadWrite && name != modeReadOnly && name != modeImport && (name != modeReadOnlyOverride || !isContext(c.subject)):
 		return nil, errorf(codeInvalidMode, "Invalid mode. Valid values are READWRITE, READONLY and IMPORT, and for all subjects READONLY_OVERRIDE")
 	}
-	if err := c.checkContext(); err != nil {
+	if err := c.checkAddition(); err != nil {
 		return nil, err
 	}
 	return modeAnswer{name}, c.changeMode(name)

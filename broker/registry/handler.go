@@ -130,15 +130,19 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*call) (any, error)) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
-	defer cancel()
-	c := &call{Request: r.WithContext(ctx), h: h, who: httpapi.CallerOf(r), query: r.URL.Query()}
+	c := &call{Request: r, h: h, who: httpapi.CallerOf(r), query: r.URL.Query()}
 	c.within, _ = r.Context().Value(prefixKey{}).(prefix)
 	c.subject = qualify(c.within.context, r.PathValue("subject"))
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "SchemaRegistry " + r.Method + " " + pattern
-	c.throttle()
+	if err := c.throttle(); err != nil {
+		respond(w, nil, h.public(err))
+		return
+	}
 	defer c.charge()
+	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	defer cancel()
+	c.Request = r.WithContext(ctx)
 	var body any
 	var err error
 	if given := r.PathValue("subject"); given != "" {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
@@ -34,17 +35,22 @@ func (m *meter) set(works bool) (worked bool) {
 // throttle delays the request if its caller is over the request_percentage quota, and then starts the meter. It delays
 // instead of failing because HTTP has no field for a throttle time, and clients that get an error retry at once. As on
 // other listeners, a delay is at most one quota window.
-func (c *call) throttle() {
+//
+// throttle returns an error if the request is cancelled during the delay. Otherwise a client could skip the delay by
+// closing only its side of the connection, and still read the response.
+func (c *call) throttle() error {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
-		return
+		return nil
 	}
 	if wait := c.use(0); wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-c.Context().Done():
+			return context.Canceled
 		}
 	}
 	c.meter = &meter{since: time.Now()}
+	return nil
 }
 
 // charge counts the request's time against the caller's quota.

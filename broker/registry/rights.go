@@ -68,6 +68,35 @@ func checkCluster(c *request.Caller) error {
 	return errorf(codeForbidden, "User is denied operation %s on the cluster", acl.Alter.Name())
 }
 
+// checkAddition returns an error unless the caller may add a version, a level or a mode to what all clients share. The
+// caller has the right to change the subject.
+func (c *call) checkAddition() error {
+	if err := c.checkContext(); err != nil {
+		return err
+	}
+	topic, ok := topicOf(c.who, c.subject)
+	if _, isOwn := namedTopic(c.subject); isOwn || !ok || c.who.IsSuper() {
+		return nil
+	}
+	return c.view(func(s *State) error {
+		return s.checkShare(func(subject string) bool { other, _ := topicOf(c.who, subject); return other == topic })
+	})
+}
+
+// checkBesideImport returns an error if only the subject's own mode allows a new schema, in a context that is in the mode
+// IMPORT, and the caller may not alter the cluster. The schema would take an id that is still to be imported.
+func (c *call) checkBesideImport() error {
+	var own, all string
+	c.h.store.View(func(s *State) {
+		own, _ = s.Mode(c.subject)
+		all, _ = s.Mode(contextOf(c.subject))
+	})
+	if own == modeReadWrite && all == modeImport && checkCluster(c.who) != nil {
+		return errorf(codeForbidden, "The context %s is in IMPORT mode, in which a new schema needs the operation %s on the cluster", labelOf(contextOf(c.subject)), acl.Alter.Name())
+	}
+	return nil
+}
+
 // checkContext returns an error if a change of the subject would create its context, and the caller may not alter the
 // cluster. Otherwise a client could escape the compatibility levels and modes that apply to it by creating a new context.
 func (c *call) checkContext() error {

@@ -35,8 +35,44 @@ const (
 	maxSubjectBytes  = 16 << 20
 	maxTotalBytes    = 256 << 20
 	reservedFrom     = maxTotalBytes / 2
-	maxReservedBytes = 1 << 20 // limit per subject once the total exceeds reservedFrom
+	maxReservedBytes = 1 << 20          // limit per subject once the total exceeds reservedFrom
+	maxShareBytes    = reservedFrom / 2 // see checkShare
 )
+
+// checkShare returns an error if the subjects that have the rights of one topic may take no more memory. With a mapped
+// prefix, or in contexts, a topic has any number of subjects. Without this limit, the right to one topic would be enough to
+// leave no room for such subjects of all others. Requests that run at the same time can exceed the limit by their schemas.
+func (s *State) checkShare(isOfTopic func(subject string) bool) error {
+	if s.size < maxShareBytes {
+		return nil
+	}
+	size, counted := 0, map[*Schema]bool{}
+	for subject, versions := range s.subjects {
+		if !isOfTopic(subject) {
+			continue
+		}
+		for _, v := range versions {
+			if size += v.size; !counted[v.Schema] {
+				counted[v.Schema] = true
+				size += v.Schema.size
+			}
+		}
+	}
+	for subject, c := range s.configs {
+		if isOfTopic(subject) {
+			size += c.size()
+		}
+	}
+	for subject := range s.modes {
+		if isOfTopic(subject) {
+			size += entryBytes
+		}
+	}
+	if size >= maxShareBytes {
+		return errorf(codeSchemaTooLarge, "The subjects that have the rights of one topic have %d bytes or more; versions can be deleted permanently", maxShareBytes)
+	}
+	return nil
+}
 
 // checkRoom returns an error if adding size bytes would exceed the memory limits. If hasTopic is true, the reserved memory
 // may be used; see call.hasTopic.

@@ -151,6 +151,33 @@ func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	}
 }
 
+// With a mapped prefix, the right to one topic is enough to make up any number of names.
+func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
+	s := newState()
+	of := func(prefix string) func(string) bool {
+		return func(subject string) bool { return strings.HasPrefix(subject, prefix) }
+	}
+	registerIn(t, s, "org.Other", `"long"`)
+	registerIn(t, s, "com.A", `"int"`)
+	registerIn(t, s, "com.B", `"int"`)
+	large, more := s.subjects["com.A"][0].Schema, maxShareBytes-20*entryBytes
+	large.size, s.size = large.size+more, s.size+more
+	added := 0
+	for ; s.checkShare(of("com.")) == nil && added < 20; added++ {
+		records, err := s.setLevel(fmt.Sprint("com.", added), Full, false)
+		if added%2 == 1 {
+			records, err = s.setMode(fmt.Sprint("com.", added), modeReadOnly, false)
+		}
+		do(t, s, records, err)
+	}
+	if added < 16 || added > 17 {
+		t.Errorf("%d levels and modes fit beside one schema with two versions", added)
+	}
+	if err := s.checkShare(of("org.")); err != nil {
+		t.Errorf("another topic: %v", err)
+	}
+}
+
 func TestModes(t *testing.T) {
 	s := newState()
 	set := func(subject, name string) {
