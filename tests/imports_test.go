@@ -46,7 +46,7 @@ var allowed = map[string][]string{
 	"broker/audit":               {"broker/places", "auth"},
 	"broker/exposition":          {"platform"},
 	"broker/httpapi":             {"broker/audit", "broker/config", "broker/places", "broker/request", "broker/security", "auth", "acl", "protocol"},
-	"broker/interbroker":         {"broker/audit", "broker/config", "auth", "protocol"},
+	"broker/interbroker":         {"broker/audit", "broker/config", "auth", "acl", "protocol"},
 	"broker/loggers":             {},
 	"broker/pattern":             {},
 	"broker/registry":            {"broker/registry/avro", "broker/registry/document", "broker/registry/jsonschema", "broker/registry/protobuf", "broker/httpapi", "broker/internaltopic", "broker/peers", "broker/quota", "broker/request", "log", "metadata", "acl", "auth", "protocol"},

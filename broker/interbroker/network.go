@@ -1,6 +1,7 @@
 package interbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -39,6 +40,7 @@ type Authenticator interface {
 
 // NetworkOptions decide which nodes may connect to a Network. Dialer is required.
 type NetworkOptions struct {
+	Name   string  // of the listener, for audit events
 	Dialer *Dialer // to the same listener of other nodes
 	Secret *Secret // nil if the cluster has none
 	// Authenticator authenticates other nodes if the cluster has no secret. If it is nil, every client is ANONYMOUS.
@@ -54,6 +56,7 @@ type Network struct {
 	opts     NetworkOptions
 	listener net.Listener // nil if this node only connects to others
 	streams  chan net.Conn
+	refusals chan *audit.Event // wait for Audit
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -71,6 +74,7 @@ func NewNetwork(listener net.Listener, opts NetworkOptions) *Network {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	n := &Network{opts: opts, listener: listener, streams: make(chan net.Conn), accepted: map[*stream]struct{}{},
+		refusals: make(chan *audit.Event, maxWaitingRefusals),
 		computes: auth.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.Repeats{Every: time.Minute, Most: 1024}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if listener != nil {
@@ -192,12 +196,14 @@ func (n *Network) admit(conn net.Conn) {
 	}
 }
 
+// isDisconnect reports whether the peer has disconnected, or has timed out without sending anything.
+func isDisconnect(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) }
+
 // reportRefusal logs why a connection has not become a stream.
 func (n *Network) reportRefusal(conn net.Conn, who string, err error) {
 	const message = "a connection to the controller listener is refused"
 	peer := conn.RemoteAddr().String()
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
-		// The peer disconnected, or timed out without sending anything.
+	if isDisconnect(err) {
 		n.opts.Logger.Debug(message, "peer", peer, "principal", who, "err", err)
 		return
 	}
@@ -222,12 +228,16 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	if config != nil {
 		t, err := n.handshake(ctx, conn, config)
 		if err != nil {
+			if ctx.Err() == nil && !isDisconnect(err) {
+				n.auditFailedLogin(s, "TLS", n.opts.Secret.Explain(err))
+			}
 			return nil, "", err
 		}
 		s.Conn = t
 		// With SASL the login decides on the principal, as on the listeners for clients.
 		if n.opts.Secret == nil && a.Gate() == nil && len(t.ConnectionState().PeerCertificates) > 0 {
 			if s.principal, err = a.CertificatePrincipal(t.ConnectionState()); err != nil {
+				n.auditFailedLogin(s, "TLS", err)
 				return nil, "", err
 			}
 		}
@@ -236,6 +246,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	if n.opts.Secret == nil && a != nil && a.Gate() != nil {
 		gate = auth.NewGate(a.Gate(), auth.Peer{Listener: "CONTROLLER", Address: s.address, TLS: config != nil})
 	}
+	audited := false // a mechanism may send its refusal in a reply, before the gate closes
 	for {
 		most := maxFrameBeforeLogin
 		if gate != nil && gate.MaxFrameBytes() > 0 {
@@ -248,7 +259,12 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 		if gate == nil {
 			return n.accept(s, frame)
 		}
-		switch verdict := gate.Frame(frame); verdict.Do {
+		verdict := gate.Frame(frame)
+		if reason := cmp.Or(verdict.Refused, verdict.Err); reason != nil && !audited {
+			n.auditFailedLogin(s, cmp.Or(verdict.Mechanism, "SASL"), reason)
+			audited = true
+		}
+		switch verdict.Do {
 		case auth.Reply:
 			if _, err := s.Conn.Write(verdict.Answer); err != nil {
 				return nil, "", err
@@ -299,6 +315,7 @@ func (n *Network) accept(s *stream, frame []byte) (net.Conn, string, error) {
 		accepted = s
 		if refused = n.keep(s); refused != nil {
 			code = protocol.ErrClusterAuthorizationFailed
+			n.auditDenial(s, refused)
 		}
 	}
 	response := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 6}, uint32(h.CorrelationID))

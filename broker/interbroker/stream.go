@@ -61,6 +61,7 @@ func (n *Network) Recheck() {
 	n.mu.Unlock()
 	for _, s := range streams {
 		if err := n.authorize(s); err != nil {
+			n.auditDenial(s, err)
 			s.end()
 			n.warn(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection of another node, which may no longer act for the cluster",
 				"peer", s.raw.RemoteAddr().String(), "principal", s.principal.String(), "err", err)

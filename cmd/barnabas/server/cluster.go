@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/security"
@@ -120,7 +121,7 @@ func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer a
 	if out.security != nil {
 		out.security.Start()
 	}
-	options := interbroker.NetworkOptions{Dialer: dialer, Secret: secret, Authenticator: authenticator, Logger: s.logger}
+	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Logger: s.logger}
 	if out.access != nil {
 		options.Authorize = out.access.authorize
 	}
@@ -136,6 +137,27 @@ func (c *cluster) opened(store *raftstore.Store) {
 			c.network.Recheck()
 			store.Recheck()
 		})
+	}
+}
+
+// auditRefusals starts writing the refusals of the controller listener to the broker's audit log. A node that is only a
+// controller has no broker, and writes them to barnabas.audit.log.file.
+func (s *Server) auditRefusals(c config.Audit) {
+	switch {
+	case s.cluster == nil:
+	case s.broker != nil:
+		s.stopAudit = s.cluster.network.Audit(s.broker.Audit)
+	case c.LogFile != "":
+		file, err := audit.OpenFile(c.LogFile)
+		if err != nil { // the cluster needs its controller, and each event tries the file again
+			s.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
+		}
+		to := audit.New(audit.Options{Sinks: []audit.Sink{file}, Node: s.NodeID(), Logger: s.logger})
+		stop := s.cluster.network.Audit(to)
+		s.stopAudit = func() {
+			stop()
+			to.Close()
+		}
 	}
 }
 

@@ -68,6 +68,7 @@ type Server struct {
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	producerState *log.ProducerStateConfig // read by all logs
+	stopAudit     func()                   // ends auditRefusals; may be nil
 }
 
 // Open starts a broker and returns once it serves clients.
@@ -175,6 +176,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	}()
 	s.logs.Identify(s.store.Image().ClusterID(), metadataDir)
 	if b.Metadata.NoBroker {
+		s.auditRefusals(b.Audit)
 		return s, nil
 	}
 	scramPepper, err := pepper(secretsDir, !opts.NoSync)
@@ -198,6 +200,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.auditRefusals(b.Audit)
 	return s, nil
 }
 
@@ -301,6 +304,9 @@ func (s *Server) Close(ctx context.Context) error {
 	}
 	s.closed = true
 	close(s.done)
+	if s.stopAudit != nil {
+		s.stopAudit()
+	}
 	var errs []error
 	if s.broker != nil {
 		errs = append(errs, s.broker.Close(ctx))
