@@ -309,6 +309,9 @@ func (r *logLoad) readEpochs() error {
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	l.segments.Store(&r.segments) // for the lookups that recovery makes
+	if err := r.splitWideSegments(); err != nil {
+		return 0, err
+	}
 	if err := r.checkTxnIndexes(); err != nil {
 		return 0, err
 	}

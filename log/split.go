@@ -1,0 +1,179 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264).
+// Such a segment can be read, but compaction fails on it and recovery would cut it. So a start splits it:
+//
+//  1. The batches from the first one that does not fit are copied to a temporary file, which is synced.
+//  2. The transaction indexes of both parts are marked as damaged, and the segment's indexes are removed.
+//  3. The copy gets the name of a segment.
+//  4. A copy of the other batches replaces the segment. A power cut during a truncation could leave a damaged tail.
+//
+// Each step is durable before the next begins. A start after a crash repeats the split, or finds the first copy and
+// goes on with step 4. Recovery then rebuilds the indexes of both parts.
+
+// splitWideSegments splits the segments whose offsets are too far apart. The cleaner never wrote the last segment, so
+// such an offset there is damage.
+func (r *logLoad) splitWideSegments() error {
+	for i := 0; i < len(r.segments)-1; i++ { // a new segment is examined next
+		s, next := r.segments[i], r.segments[i+1]
+		if s.fits(next.baseOffset - 1) {
+			continue
+		}
+		r.compacted = true // only compaction spreads offsets so far, and a split may leave s empty
+		pos, base, err := r.findSplit(s, next)
+		if err = errors.Join(err, r.log.closeSegmentLocked(s)); err == nil && pos >= 0 {
+			err = r.split(i, pos, base)
+		}
+		if err != nil {
+			return fmt.Errorf("split segment %d, whose offsets may be more than 2^31 apart: %w", s.baseOffset, err)
+		}
+	}
+	return nil
+}
+
+// findSplit returns the file position of the first batch that does not fit into s, and the base offset of a segment for
+// it. pos is -1 if all batches fit. It is also -1 if the segment is damaged: the checksum does not cover the base offset
+// of a batch, so a far offset is believed only if all offsets ascend and stay below the next segment.
+func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
+	l := r.log
+	if end, err := l.endOfSegment(s); err == nil && (end == s.baseOffset || s.fits(end-1)) {
+		return -1, 0, nil
+	}
+	o, err := l.acquire(s, false)
+	if err != nil {
+		return -1, 0, err
+	}
+	defer o.file.release()
+	scan := l.manager.longScanners.Get().(*batchScanner)
+	defer l.manager.longScanners.Put(scan)
+	scan.reset(o.file.f, o.path, 0, s.size.Load())
+	var buf []byte
+	pos = -1
+	for end := s.baseOffset; ; end = scan.header.lastOffset + 1 {
+		ok, err := scan.scan()
+		h := &scan.header
+		switch {
+		case errors.As(err, new(*CorruptBatchError)), ok && h.baseOffset < end:
+			return -1, 0, nil
+		case !ok:
+			return pos, base, err
+		case s.fits(h.lastOffset):
+			continue
+		case pos < 0:
+			pos, base = h.pos, baseOfSplit(h, end)
+			if base == next.baseOffset && next.size.Load() == s.size.Load()-pos {
+				return pos, base, nil // the next segment is the copy of an interrupted split
+			}
+		}
+		scan.whole = true
+		b, err := scan.bytes(&buf)
+		if err != nil || h.lastOffset >= next.baseOffset || protocol.CheckCRC(b) != nil {
+			return -1, 0, err
+		}
+	}
+}
+
+// baseOfSplit returns the base offset of a segment that begins with the batch h. The batches before it end at end.
+func baseOfSplit(h *batchHeader, end int64) int64 {
+	lowest := h.lastOffset - math.MaxInt32
+	if h.magic < 2 || lowest <= end {
+		return max(end, lowest) // the header of a compressed legacy message does not have its first offset
+	}
+	return h.baseOffset
+}
+
+// split moves the batches of r.segments[i] from the file position pos on to a segment with the given base offset.
+func (r *logLoad) split(i int, pos, base int64) error {
+	l, fsys, s := r.log, r.log.fs(), r.segments[i]
+	l.manager.opts.Logger.Info("Splitting a segment whose offsets are more than 2^31 apart", "partition", l.partition, "baseOffset", s.baseOffset, "at", base)
+	r.recovered = true
+	path := s.path(r.dir, logSuffix)
+	temporary := path + ".tmp"
+	defer removeIfExists(fsys, temporary)
+	if base < r.segments[i+1].baseOffset {
+		rest := newSegment(base, s.created)
+		rest.jitter = s.jitter
+		rest.size.Store(s.size.Load() - pos)
+		if err := copyPart(fsys, path, temporary, pos, rest.size.Load()); err != nil {
+			return err
+		}
+		if err := r.discardIndexes(s, base); err != nil {
+			return err
+		}
+		if err := fsys.Rename(temporary, rest.path(r.dir, logSuffix)); err != nil {
+			return err
+		}
+		r.segments = slices.Insert(r.segments, i+1, rest)
+	}
+	if err := fsys.SyncDir(r.dir); err != nil {
+		return err
+	}
+	if err := copyPart(fsys, path, temporary, 0, pos); err != nil {
+		return err
+	}
+	if err := fsys.Rename(temporary, path); err != nil {
+		return err
+	}
+	s.size.Store(pos)
+	return fsys.SyncDir(r.dir)
+}
+
+// discardIndexes durably removes the indexes of s. Before that it marks the transaction indexes of s and of the future
+// segment at base as damaged, so that this start or a later one rebuilds them.
+func (r *logLoad) discardIndexes(s *segment, base int64) error {
+	fsys := r.log.fs()
+	for _, b := range []int64{s.baseOffset, base} {
+		if err := writeWholeFile(fsys, filepath.Join(r.dir, segmentName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
+			return err
+		}
+		r.damagedTxnIndexes = append(r.damagedTxnIndexes, b)
+	}
+	if err := fsys.SyncDir(r.dir); err != nil {
+		return err
+	}
+	for _, suffix := range []string{indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+		if err := removeIfExists(fsys, s.path(r.dir, suffix)); err != nil {
+			return err
+		}
+	}
+	delete(r.indexed, s.baseOffset)
+	s.txnIndex.Store(nil)
+	return fsys.SyncDir(r.dir)
+}
+
+// copyPart copies size bytes at pos of a file to a new file, and syncs it. The copy keeps the modification time, which
+// retention uses if the records have no timestamps.
+func copyPart(fsys FS, from, to string, pos, size int64) error {
+	in, err := fsys.OpenFile(from, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	out, err := fsys.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, pos, size), size); err == nil {
+		err = syncFile(out)
+	}
+	if err = errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	return fsys.SetModTime(to, info.ModTime())
+}

@@ -1,0 +1,133 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+const farOffset = 3 << 30
+
+var (
+	wideOffsets = []int64{0, 1, 2, farOffset, farOffset + 1, 3 * farOffset, 3*farOffset + 1, 3*farOffset + 2, 5 * farOffset}
+	wideTxns    = []endedTxn{
+		{producer: 1, first: 0, marker: 1, aborted: true},
+		{producer: 2, first: 2, marker: farOffset, aborted: true},
+		{producer: 3, first: farOffset + 1, marker: 3 * farOffset, aborted: true},
+		{producer: 4, first: 3*farOffset + 1, marker: 3*farOffset + 2},
+	}
+)
+
+// wideLog returns a file system with a log after a clean shutdown. Its first segment has all of wideOffsets but the last,
+// as Apache Kafka's cleaner could merge them. If change is not nil, it may damage that segment.
+func wideLog(t *testing.T, indexed bool, change func(segment []byte)) *faultyFS {
+	t.Helper()
+	fsys := newFaultyFS()
+	m := testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
+	l := testLog(t, m, nil)
+	err := l.BecomeFollower(0)
+	for _, x := range wideTxns {
+		for _, b := range [][]byte{transactionalBatch(t, x.first, x.producer, 0), markerAt(x.marker, x.producer, !x.aborted)} {
+			_, failed := l.AppendAsFollower(b, 0)
+			err = errors.Join(err, failed)
+		}
+	}
+	appendAt(t, l, 5*farOffset, 1)
+	segments := *l.segments.Load()
+	mustClose(t, m)
+	const dir = "/d/t-0"
+	for _, suffix := range []string{logSuffix, TxnIndexSuffix, indexSuffix, timeIndexSuffix} {
+		var merged []byte
+		for i, s := range segments[:len(segments)-1] {
+			if b, _ := readFile(fsys, s.path(dir, suffix), 1<<20); i == 0 || suffix == logSuffix || suffix == TxnIndexSuffix {
+				merged = append(merged, b...)
+			}
+			err = errors.Join(err, removeIfExists(fsys, s.path(dir, suffix)))
+		}
+		if suffix == logSuffix && change != nil {
+			change(merged)
+		}
+		if suffix == logSuffix || indexed {
+			err = errors.Join(err, writeWholeFile(fsys, segments[0].path(dir, suffix), merged, true))
+		}
+	}
+	if err = errors.Join(err, fsys.SyncDir(dir)); err != nil {
+		t.Fatal(err)
+	}
+	return fsys
+}
+
+func TestWideSegmentIsSplitDespiteCrashes(t *testing.T) {
+	for _, indexed := range []bool{false, true} {
+		first := wideLog(t, indexed, nil)
+		for _, powerCut := range []bool{false, true} {
+			for change, died := 1, true; died && !t.Failed(); change++ {
+				label := fmt.Sprintf("indexed %v, power cut %v, change and seed %d", indexed, powerCut, change)
+				random := rand.New(rand.NewPCG(1, uint64(change)))
+				fsys := first.cutPower(random)
+				options := ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: fsys, BootID: "2", NoBackground: true, RecoveryThreads: 1}
+				fsys.dieAfter(change)
+				if m, err := OpenManager(t.Context(), options); err == nil {
+					kill(m)
+				}
+				if died = fsys.revive(); powerCut {
+					options.FS, options.BootID = fsys.cutPower(random), "3"
+				}
+				l := testManager(t, "", func(o *ManagerOptions) { *o = options }).Get(testPartition)
+				if l == nil {
+					t.Fatalf("%s: the log is offline", label)
+				}
+				if got := baseOffsets(t, l); !slices.Equal(got, wideOffsets) || l.SegmentCount() != 4 {
+					t.Fatalf("%s: %d segments with batches at %v", label, l.SegmentCount(), got)
+				}
+				wantAborted(t, label, l, wideTxns)
+				if all, err := l.AbortedTxnsIn(0, l.LogEndOffset()); err != nil || len(all) != 3 {
+					t.Errorf("%s: aborted transactions %v, %v", label, all, err)
+				}
+			}
+		}
+	}
+}
+
+// Recovery cuts a damaged segment. Without recovery it stays as it is, and so do the segments after it.
+func TestDamagedSegmentIsNotSplit(t *testing.T) {
+	fourth := 2*len(transactionalBatch(t, 0, 1, 0)) + len(markerAt(1, 1, false))
+	for name, damage := range map[string]func([]byte){
+		"offset above later batches":    func(b []byte) { binary.BigEndian.PutUint64(b[fourth:], 4*farOffset) },
+		"offset above the next segment": func(b []byte) { binary.BigEndian.PutUint64(b[fourth:], 6*farOffset) },
+		"checksum":                      func(b []byte) { b[fourth+headerPeekSize]++ },
+	} {
+		t.Run(name, func(t *testing.T) {
+			open := func(indexed bool) *Log {
+				fsys := wideLog(t, indexed, damage)
+				return testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys }).Get(testPartition)
+			}
+			if l := open(false); l.LogEndOffset() != 3 {
+				t.Errorf("after recovery the log ends at %d", l.LogEndOffset())
+			}
+			if l := open(true); l.LogEndOffset() != 5*farOffset+1 || l.SegmentCount() != 2 {
+				t.Errorf("without recovery the log has %d segments and ends at %d", l.SegmentCount(), l.LogEndOffset())
+			}
+		})
+	}
+}
+
+func TestBaseOfSplit(t *testing.T) {
+	for _, tt := range []struct {
+		h         batchHeader
+		end, want int64
+	}{
+		{batchHeader{magic: 2, baseOffset: farOffset, lastOffset: farOffset + 5}, 3, farOffset},
+		{batchHeader{magic: 2, baseOffset: farOffset, lastOffset: farOffset + 5}, farOffset - 9, farOffset - 9},
+		{batchHeader{magic: 1, baseOffset: farOffset, lastOffset: farOffset}, 3, farOffset - math.MaxInt32},
+		{batchHeader{magic: 1, baseOffset: farOffset, lastOffset: farOffset}, farOffset - 9, farOffset - 9},
+	} {
+		if got := baseOfSplit(&tt.h, tt.end); got != tt.want {
+			t.Errorf("%+v after %d: base offset %d, want %d", tt.h, tt.end, got, tt.want)
+		}
+	}
+}
