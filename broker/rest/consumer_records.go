@@ -29,6 +29,10 @@ type recordV2 struct {
 // auto.commit.enable, offsets are committed only after the records have been sent to the HTTP client. If a response cannot
 // be sent completely, the next request returns its records again.
 func (c *call) records() (any, error) {
+	if c.Method == http.MethodHead { // the server would drop the body, and the records would count as sent
+		c.w.Header().Set("Allow", http.MethodGet)
+		return nil, errorf(http.StatusMethodNotAllowed, "Records are read with GET")
+	}
 	wanted, err := formatOf(c.acceptedFormat())
 	if err != nil {
 		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)

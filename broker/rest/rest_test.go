@@ -248,3 +248,17 @@ func TestPositionOfASubscriberIsRefusedBeforeItReads(t *testing.T) {
 	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
 	c.do("POST", instance+"/positions/beginning", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 409, "orders-0")
 }
+
+// The answer to HEAD has no body.
+func TestHEADTakesNoRecords(t *testing.T) {
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	c := caller{t: t, url: "http://" + b.Address("HTTP")}
+	c.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders"}`, 201, "")
+	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 200, `"offset":0`)
+	instance := c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
+	c.do("POST", instance+"/assignments", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 204, "")
+	c.do("HEAD", instance+"/records?timeout=3000", jsonV2, "", 405, "")
+	if got := c.read(instance, jsonV2, 1); got[0] != "1" {
+		t.Errorf("the records are %v", got)
+	}
+}
