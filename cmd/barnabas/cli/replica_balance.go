@@ -253,7 +253,7 @@ func (b *balancer) evenCountsOnce(next map[[2]int32]int) bool {
 }
 
 // balanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any other, in
-// each topic and in total. Then it evens out the load that they lead.
+// each topic and in total. Then it evens out the load that they lead. A broker that is drained or away becomes no preferred leader.
 func (p *replicaPlan) balanceLeaders() {
 	preferred := map[string]map[int32]int{}
 	for i := range p.partitions {
@@ -272,7 +272,8 @@ func (p *replicaPlan) balanceLeaders() {
 				continue
 			}
 			inTopic, first := preferred[t.Topic], t.Replicas[0]
-			least := slices.MinFunc(t.Replicas, func(a, b int32) int {
+			candidates := slices.DeleteFunc(slices.Clone(t.Replicas), func(id int32) bool { return id != first && !p.has(id) })
+			least := slices.MinFunc(candidates, func(a, b int32) int {
 				return cmp.Or(cmp.Compare(inTopic[a], inTopic[b]), cmp.Compare(p.preferred[a], p.preferred[b]))
 			})
 			// A change in one topic never makes another topic less even, so this ends.

@@ -105,3 +105,15 @@ func TestLoadUndoesNoOtherAim(t *testing.T) {
 		}
 	}
 }
+
+// Both still have replicas, and lead nothing.
+func TestBalancePrefersNoDrainedOrAbsentLeader(t *testing.T) {
+	var partitions []clusterPartition
+	for i := range int32(8) {
+		partitions = append(partitions, clusterPartition{Topic: "orders", Partition: i, Replicas: []int32{0, 1, 2, 3}})
+	}
+	p := newReplicaPlan([]clusterBroker{{ID: 0, Live: true}, {ID: 1, Live: true}, {ID: 2, Live: true}, {ID: 3}}, partitions, 2)
+	if p.balanceLeaders(); !maps.Equal(p.preferred, map[int32]int{0: 4, 1: 4}) {
+		t.Errorf("the preferred leaders are %v", p.preferred)
+	}
+}
