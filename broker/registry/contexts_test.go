@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -157,5 +159,75 @@ func TestImportKeepsIDsAndVersions(t *testing.T) {
 	made, err := client(t, b, "alice:secret").CreateSchemaWithIDAndVersion(t.Context(), ":.old:orders-value", avro(schemaInt), 70, 2)
 	if err != nil || made.ID != 70 || made.Version != 2 || made.Subject != ":.old:orders-value" {
 		t.Errorf("%+v, %v", made, err)
+	}
+}
+
+// A redirect to the clean path would lack the context, and an empty name is a variable that was not set.
+func TestUncleanPathDeletesNothingInTheDefaultContext(t *testing.T) {
+	play(t, guarded(t), `
+		alice POST   /subjects/t-value/versions {"schema":"\"int\""} -> 200
+		alice POST   /subjects/u-value/versions {"schema":"\"int\""} -> 200
+		alice DELETE /contexts/.dev/subjects//t-value -> 404
+		alice DELETE /contexts//subjects/u-value -> 422 42208
+		alice GET    /subjects -> 200 ["t-value","u-value"]`)
+}
+
+// Another broker has registered the schema, and this one has not read it yet.
+func TestIDOfAnotherSubjectIsNotAnsweredFromAnOldState(t *testing.T) {
+	b := guarded(t)
+	play(t, b, `alice POST /subjects/u-value/versions {"schema":"\"int\""} -> 200 {"id":1}`)
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "_schemas", Key: []byte(`{"keytype":"SCHEMA","subject":":.dev:t-value","version":1,"magic":1}`),
+		Value: []byte(`{"subject":":.dev:t-value","version":1,"id":1,"schema":"\"string\"","deleted":false}`)}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	play(t, b, `alice GET /schemas/ids/1?subject=t-value -> 422 42208`)
+}
+
+// The records of id 2 have an int. With the new first version of n-value they would be read as strings.
+func TestDeletedIDDoesNotFollowAReferenceThatIsUsedAgain(t *testing.T) {
+	const outer = `{"schema":"[\"N\"]","references":[{"name":"N","subject":"n-value","version":1}]}`
+	b := guarded(t)
+	play(t, b, `
+		alice POST   /subjects/n-value/versions {"schema":"{\"type\":\"record\",\"name\":\"N\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"} -> 200 {"id":1}
+		alice POST   /subjects/t-value/versions `+outer+` -> 200 {"id":2}
+		alice DELETE /subjects/t-value -> 200
+		alice DELETE /subjects/t-value?permanent=true -> 200
+		alice GET    /schemas/ids/2 -> 200
+		alice DELETE /subjects/n-value -> 200
+		alice DELETE /subjects/n-value?permanent=true -> 200
+		alice POST   /subjects/n-value/versions {"schema":"{\"type\":\"record\",\"name\":\"N\",\"fields\":[{\"name\":\"a\",\"type\":\"string\"}]}"} -> 200 {"id":3}
+		alice GET    /schemas/ids/2 -> 404 40403
+		alice POST   /subjects/t-value/versions `+outer+` -> 200 {"id":4}`)
+	b.Restart()
+	play(t, b, `alice GET /schemas/ids/2 -> 404 40403`)
+}
+
+func TestReadOnlyModeKeepsLevelsAndContexts(t *testing.T) {
+	play(t, guarded(t), `
+		alice PUT    /config/:.dev: {"compatibility":"FULL"} -> 200
+		alice PUT    /mode {"mode":"READONLY_OVERRIDE"} -> 200
+		alice DELETE /config/:.dev: -> 422 42205
+		alice DELETE /contexts/.dev -> 422 42205`)
+}
+
+// The address of the registry names a context, and a reference leads out of it.
+func TestReferenceLeadsBackToTheDefaultContext(t *testing.T) {
+	b := guarded(t)
+	play(t, b, `
+		alice POST /subjects/Price/versions       {"schema":"{\"type\":\"enum\",\"name\":\"Price\",\"symbols\":[\"LOW\"]}"} -> 200
+		alice POST /subjects/:.dev:Price/versions {"schema":"{\"type\":\"enum\",\"name\":\"Price\",\"symbols\":[\"HIGH\"]}"} -> 200
+		alice POST /subjects/list/versions          {"schema":"[\"Price\"]","references":[{"name":"Price","subject":"Price","version":1}]} -> 200
+		alice POST /subjects/:.dev:t-value/versions {"schema":"{\"type\":\"array\",\"items\":\"Price\"}","references":[{"name":"list","subject":":.:list","version":1}]} -> 200 {"id":2}`)
+	c, err := sr.NewClient(sr.URLs("http://"+b.Broker().HTTPAddress("HTTP")+"/contexts/.dev"), sr.BasicAuth("alice", "secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, _, err := serde.NewSchemas(c).Decode(t.Context(), []byte{0, 0, 0, 0, 2, 2, 0, 0}, serde.MaxBytes); string(text) != `["LOW"]` || err != nil {
+		t.Errorf("%s, %v", text, err)
 	}
 }

@@ -37,7 +37,7 @@ func cutPrefix(path string) (p prefix, rest string, err error) {
 		if err == nil {
 			p.context, err = parseContext(label)
 		}
-		if err != nil {
+		if err != nil || label == "" {
 			return p, "", invalidContext(escaped)
 		}
 		p.isGiven, path = true, rest

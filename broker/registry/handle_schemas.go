@@ -210,7 +210,7 @@ func (c *call) listSchemas() (any, error) {
 }
 
 // schema returns the schema with the id in the path; see State.readable. The schema of an id does not change, so the topic
-// is not read if the context that the request names has the id, and the caller may see it.
+// is not read if the context that the request names has the id, the caller may see it, and other contexts do not count.
 func (c *call) schema() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
 	if err != nil {
@@ -220,13 +220,16 @@ func (c *call) schema() (*Schema, error) {
 	subject := qualify(c.within.context, asked)
 	context, searches := contextOf(subject), asked != "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
 	var found []*Schema
+	var isOwn, isCertain bool
 	look := func(s *State) {
 		found = s.readable(id, subject, searches, func(name string) bool { return sees(c.who, name) })
+		isOwn = len(found) == 1 && found[0].Context == context
+		isCertain = isOwn && (!searches || found[0].subjects[subject])
 	}
-	if c.h.store.View(look); len(found) == 1 && found[0].Context == context {
+	if c.h.store.View(look); isCertain {
 		return found[0], nil
 	}
-	if err := c.refresh(); err != nil {
+	if err := c.refresh(); err != nil && !isOwn { // as in view, the last State has to do
 		return nil, err
 	}
 	switch c.h.store.View(look); len(found) {

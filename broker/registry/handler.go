@@ -119,6 +119,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasPrefix(path, "/associations/") {
 		path = "/" + strings.Trim(path, "/")
 	}
+	if within.isGiven && (strings.Contains(path, "//") || strings.Contains(path+"/", "/./") || strings.Contains(path+"/", "/../")) {
+		// The mux would redirect to the clean path without the prefix, and so to the default context.
+		respond(w, nil, errorf(codeNotFound, "This registry has no %s %s", r.Method, r.URL.Path))
+		return
+	}
 	if path != sent {
 		if u, err := url.ParseRequestURI(path); err == nil {
 			u.RawQuery = r.URL.RawQuery

@@ -51,13 +51,15 @@ type State struct {
 	size int
 	// gone are the schemas whose last version was deleted permanently, the oldest first. Records may still need them, so
 	// they can be read by id as long as they take no more than maxGone bytes, or until a restart after the topic was compacted.
-	gone     []*Schema
-	goneSize int
-	maxGone  int
+	gone      []*Schema
+	goneSize  int
+	maxGone   int
+	goneUsers map[place]map[*Schema]bool // those of them that refer to a version
 }
 
 func newState() *State {
-	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[place]map[place]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes}
+	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[place]map[place]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
+		goneUsers: map[place]map[*Schema]bool{}}
 }
 
 // entryBytes is about how many bytes of memory a version, a schema, a level or a mode takes without its texts.
@@ -89,6 +91,10 @@ func find(versions []*Version, number int) (i int, found bool) {
 }
 
 func (s *State) removeVersion(subject string, number int) {
+	// The number can be used again, and the ids of schemas that refer to it would then mean something else.
+	for user := range s.goneUsers[place{subject, number}] {
+		s.forget(user)
+	}
 	var left []*Version
 	for _, v := range s.subjects[subject] {
 		if v.Number == number {
@@ -109,8 +115,7 @@ func (s *State) use(v *Version) {
 	schema := v.Schema
 	if schema.versions == 0 {
 		if schema.isGone {
-			schema.isGone = false
-			s.goneSize -= schema.size
+			s.unmarkGone(schema)
 		}
 		s.size += schema.size
 	}
@@ -154,16 +159,38 @@ func (s *State) drop(v *Version) {
 	}
 	s.ownSpace(schema.Context).retire(schema.ID)
 	s.size -= schema.size
-	s.goneSize += schema.size
-	schema.isGone = true
-	s.gone = append(s.gone, schema)
+	s.markGone(schema)
 	for s.goneSize > s.maxGone {
 		oldest := s.gone[0]
 		s.gone = s.gone[1:]
 		if oldest.isGone { // otherwise a new version uses the schema again
-			oldest.isGone = false
-			s.goneSize -= oldest.size
+			s.unmarkGone(oldest)
 			s.forget(oldest)
+		}
+	}
+}
+
+func (s *State) markGone(schema *Schema) {
+	schema.isGone = true
+	s.goneSize += schema.size
+	s.gone = append(s.gone, schema)
+	for _, r := range resolve(schema.Context, schema.References) {
+		to := place{r.Subject, r.Version}
+		if s.goneUsers[to] == nil {
+			s.goneUsers[to] = map[*Schema]bool{}
+		}
+		s.goneUsers[to][schema] = true
+	}
+}
+
+// unmarkGone is the reverse of markGone, but leaves the slice as it is.
+func (s *State) unmarkGone(schema *Schema) {
+	schema.isGone = false
+	s.goneSize -= schema.size
+	for _, r := range resolve(schema.Context, schema.References) {
+		to := place{r.Subject, r.Version}
+		if delete(s.goneUsers[to], schema); len(s.goneUsers[to]) == 0 {
+			delete(s.goneUsers, to)
 		}
 	}
 }
@@ -172,7 +199,7 @@ func (s *State) drop(v *Version) {
 func (s *State) forget(schema *Schema) {
 	sp := s.ownSpace(schema.Context)
 	if sp.schemas[schema.ID] != schema {
-		return // another registry has reassigned the id
+		return // it is forgotten already, or another registry has reassigned the id
 	}
 	delete(sp.schemas, schema.ID)
 	ids := slices.DeleteFunc(sp.ids[schema.form], func(id int) bool { return id == schema.ID })

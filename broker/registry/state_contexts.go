@@ -152,6 +152,9 @@ func (s *State) applyContext(label string, key, value []byte) error {
 
 // deleteContext returns the record that deletes a context without subjects.
 func (s *State) deleteContext(context string) ([]record, error) {
+	if err := s.checkWritable(context); err != nil {
+		return nil, err
+	}
 	switch sp := s.space(context); {
 	case context == "":
 		return nil, errorf(codeNotPermitted, "The default context cannot be deleted")

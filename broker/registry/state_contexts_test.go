@@ -90,3 +90,13 @@ func TestLostIDsAreNotImported(t *testing.T) {
 		t.Errorf("the next id is %d", id)
 	}
 }
+
+// Another registry has given the id again. A broker that reads the topic after its compaction sees only the last record.
+func TestIDGivenAgainWithTheSameTextHasItsNewReferences(t *testing.T) {
+	s, key := newState(), []byte(`{"keytype":"SCHEMA","subject":"t","version":1,"magic":1}`)
+	const value = `{"subject":"t","version":1,"id":1,"schema":"[\"N\"]","references":[{"name":"N","subject":"n","version":%d}]}`
+	do(t, s, []record{{key, fmt.Appendf(nil, value, 1)}, {key: key}, {key, fmt.Appendf(nil, value, 2)}}, nil)
+	if got := s.space("").schemas[1].References; got[0].Version != 2 {
+		t.Errorf("the references are %v", got)
+	}
+}

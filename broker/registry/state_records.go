@@ -124,7 +124,8 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	context := contextOf(subject)
 	sp := s.ownSpace(context)
 	schema := sp.schemas[v.ID]
-	if schema == nil || schema.Text != v.Schema {
+	if schema == nil || schema.Text != v.Schema || schema.Type != cmp.Or(v.SchemaType, typeAvro) ||
+		!slices.Equal(resolve(context, schema.References), resolve(context, v.References)) {
 		if schema != nil { // another registry has reassigned the id
 			s.forget(schema)
 		}

@@ -192,6 +192,9 @@ func keyOf(keyType, subject string) subjectKey {
 
 // removeLevel returns the level that a subject or a context has had, and the record that removes it.
 func (s *State) removeLevel(subject string) (Level, []record, error) {
+	if err := s.checkWritable(subject); err != nil {
+		return "", nil, err
+	}
 	level, _ := s.Level(subject)
 	switch c, ok := s.configs[subject]; {
 	case ok:

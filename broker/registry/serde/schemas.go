@@ -90,11 +90,16 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 }
 
 // InContextOf returns a ctx whose requests to a registry are for the context of a subject, such as .dev for :.dev:orders-value.
+// The subject is written as in a request: without a context it is in that of ctx.
 // Each context has its own ids and subjects. The ids of one Schemas must all be of one context.
 func InContextOf(ctx context.Context, subject string) context.Context {
-	label := ""
-	if rest, ok := strings.CutPrefix(subject, ":."); ok {
-		label, _, _ = strings.Cut(rest, ":")
+	rest, ok := strings.CutPrefix(subject, ":.")
+	if !ok {
+		return ctx
+	}
+	label, _, _ := strings.Cut(rest, ":")
+	if label == "" {
+		return sr.InContext(ctx, ":.:") // for "." the client sends no context, and that of the registry's address would apply
 	}
 	return sr.InContext(ctx, "."+label)
 }
@@ -121,7 +126,7 @@ func (l *loading) add(ctx context.Context, references []sr.SchemaReference) erro
 		if l.size += len(found.Schema.Schema); l.size > document.MaxTextBytes || len(l.seen) > maxImports {
 			return errors.New("the schemas that it refers to are too many or too large")
 		}
-		if err := l.add(InContextOf(ctx, found.Subject), found.References); err != nil {
+		if err := l.add(InContextOf(ctx, r.Subject), found.References); err != nil {
 			return err
 		}
 		l.imports = append(l.imports, document.Import{Name: r.Name, Text: found.Schema.Schema})

@@ -140,7 +140,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 			if err != nil {
 				return nil, err
 			}
-			codec, err := serde.NewSchemas(registry).Codec(serde.InContextOf(ctx, found.Subject), found.ID)
+			codec, err := serde.NewSchemas(registry).Codec(serde.InContextOf(ctx, name), found.ID)
 			return codec, failed(err, "cannot use the schema of %s", name)
 		}
 		var err1, err2 error
