@@ -249,7 +249,7 @@ machines: ## docs/cluster.md as written, on machines in network namespaces, whil
 	go run ./tests/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
 
 kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
-	go run ./tests/kubernetes $(KUBERNETES_FLAGS)
+	go run ./tests/kubernetes -upgrade-from $(UPGRADE_FROM) $(KUBERNETES_FLAGS)
 
 .PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
 

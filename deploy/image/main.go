@@ -34,18 +34,23 @@ func main() {
 	out := flag.String("out", "../dist", "directory to write to")
 	version := flag.String("version", "devel", "version of the image")
 	arches := flag.String("arch", "amd64,arm64", "processor architectures, separated by commas")
+	program := flag.String("program", "", "a program that is built already, for the one architecture of -arch; by default the sources are compiled")
 	flag.Parse()
-	if err := run(*source, *out, *version, strings.Split(*arches, ",")); err != nil {
+	if *program != "" && strings.Contains(*arches, ",") {
+		fmt.Fprintln(os.Stderr, "image: -program needs one architecture in -arch")
+		os.Exit(2)
+	}
+	if err := run(*source, *program, *out, *version, strings.Split(*arches, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func run(source, out, version string, arches []string) error {
+func run(source, program, out, version string, arches []string) error {
 	tags := []string{build.ImageTag(version), build.ImageTag(version) + shellSuffix}
 	indexes := []v1.ImageIndex{empty.Index, empty.Index}
 	for _, arch := range arches {
-		images, err := buildImages(source, version, arch)
+		images, err := buildImages(source, program, version, arch)
 		if err != nil {
 			return err
 		}
@@ -90,18 +95,23 @@ func run(source, out, version string, arches []string) error {
 	return nil
 }
 
-// buildImages compiles what the images hold, and returns that without a shell and that with one.
-func buildImages(source, version, arch string) ([]v1.Image, error) {
+// buildImages compiles what the images hold, and returns that without a shell and that with one. program is the
+// broker, or "" if it is to be compiled too.
+func buildImages(source, program, version, arch string) ([]v1.Image, error) {
 	scratch, err := os.MkdirTemp("", "barnabas-image")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(scratch)
-	broker, shell := filepath.Join(scratch, "barnabas"), filepath.Join(scratch, "shell")
-	if err := errors.Join(build.Binary(source, arch, version, broker), build.Shell(source, arch, shell)); err != nil {
+	if program == "" {
+		program = filepath.Join(scratch, "barnabas")
+		err = build.Binary(source, arch, version, program)
+	}
+	shell := filepath.Join(scratch, "shell")
+	if err := errors.Join(err, build.Shell(source, arch, shell)); err != nil {
 		return nil, err
 	}
-	binary, err := os.ReadFile(broker)
+	binary, err := os.ReadFile(program)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json"
+	"bufio"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,22 +16,14 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/peers"
 )
 
-// maxPause is the longest time for which a planned change may keep a partition from taking records.
-const maxPause = 2 * time.Second
-
 func main() {
 	node := flag.String("node", "", "directory of a node that up.sh has started; by default one is started for the test")
 	only := flag.String("only", "", "plain or secure: the commands for that kind of cluster alone")
+	from := flag.String("upgrade-from", "HEAD", "revision, or program, that the plain cluster is installed with")
 	flag.Parse()
-	var err error
-	if flag.Arg(0) == "load" {
-		err = load(flag.Arg(1))
-	} else if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || missing != nil && *node == "" {
+	if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || missing != nil && *node == "" {
 		fmt.Println("skipped: a Kubernetes node needs root and micromamba")
-	} else {
-		err = run(*node, *only)
-	}
-	if err != nil {
+	} else if err := run(*node, *only, *from); err != nil {
 		fmt.Fprintln(os.Stderr, "kubernetes:", err)
 		os.Exit(1)
 	}
@@ -39,21 +31,17 @@ func main() {
 
 // tester runs commands on the node.
 type tester struct {
-	enter string // program that runs a command there
-	dir   string // where the commands of the documentation are run
-	image string // tag
+	enter        string // program that runs a command there
+	dir          string // where the commands of the documentation are run
+	earlier, now string // tags of images
 }
 
-func run(node, only string) (err error) {
-	root, err := filepath.Abs(".")
+func run(node, only, from string) (err error) {
+	cache, err := peers.OpenCache(os.Stderr)
 	if err != nil {
 		return err
 	}
 	if node == "" {
-		cache, err := peers.OpenCache(os.Stderr)
-		if err != nil {
-			return err
-		}
 		node = filepath.Join(cache.Dir, "kubernetes")
 		defer func() { err = errors.Join(err, visible("tests/kubernetes/down.sh", node).Run()) }()
 		if err := visible("tests/kubernetes/up.sh", node).Run(); err != nil {
@@ -65,90 +53,108 @@ func run(node, only string) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	t := &tester{enter: filepath.Join(node, "enter"), dir: dir, image: fmt.Sprintf("test-%d", time.Now().Unix())}
-	if err := t.install(root); err != nil {
+	tag := fmt.Sprint("test-", time.Now().Unix())
+	t := &tester{enter: filepath.Join(node, "enter"), dir: dir, earlier: tag + "-earlier", now: tag}
+	if err := t.install(cache, from); err != nil {
 		return err
 	}
 	page, err := os.ReadFile("docs/kubernetes.md")
 	if err != nil {
 		return err
 	}
+	var noticed error // by the producer, which is no reason to stop
 	if only != "secure" {
-		if err := t.plain(blocks(string(page), "sh")); err != nil {
+		noticed, err = t.plain(blocks(string(page), "sh"))
+	}
+	if only != "plain" && err == nil {
+		err = t.secure(blocks(string(page), "sh secure"))
+	}
+	return errors.Join(noticed, err)
+}
+
+// install builds the programs, and gives the node the images of this tree and of an earlier revision.
+func (t *tester) install(cache *peers.Cache, from string) error {
+	earlier, err := cache.BarnabasOf(from)
+	if err != nil {
+		return err
+	}
+	program, err := cache.Barnabas()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(os.Symlink(filepath.Join(cache.Root, "deploy"), filepath.Join(t.dir, "deploy")), os.Symlink(program, filepath.Join(t.dir, "barnabas")),
+		visible("go", "build", "-trimpath", "-o", filepath.Join(t.dir, "load"), "./tests/walk/load").Run()); err != nil {
+		return err
+	}
+	for tag, program := range map[string]string{t.earlier: earlier, t.now: program} {
+		image := visible("go", "run", "./image", "-program", program, "-version", tag, "-arch", runtime.GOARCH, "-out", t.dir)
+		image.Dir = "deploy"
+		if err := image.Run(); err != nil {
 			return err
 		}
-	}
-	if only != "plain" {
-		for _, script := range blocks(string(page), "sh secure") {
-			if err := t.run(script); err != nil {
-				return err
-			}
+		if err := t.run("ctr -n k8s.io images import barnabas-image-"+runtime.GOARCH+".tar", ""); err != nil {
+			return err
 		}
-		return t.run("helm uninstall barnabas --wait && kubectl delete pvc --all")
 	}
 	return nil
 }
 
-// install builds the program and its image from the sources, and gives both to the node.
-func (t *tester) install(root string) error {
-	if err := os.Symlink(filepath.Join(root, "deploy"), filepath.Join(t.dir, "deploy")); err != nil {
-		return err
+// plain runs the commands for a cluster without security, with a load from the first record to the removal.
+func (t *tester) plain(all []block) (noticed, err error) {
+	const installing = 2 // blocks up to the first record
+	for _, b := range all[:installing] {
+		if err := t.run(b.script, t.earlier); err != nil {
+			return nil, err
+		}
 	}
-	build := visible("go", "build", "-trimpath", "-o", filepath.Join(t.dir, "barnabas"), "./cmd/barnabas")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	image := visible("go", "run", "./image", "-version", t.image, "-arch", runtime.GOARCH, "-out", t.dir)
-	image.Dir = "deploy"
-	if err := errors.Join(build.Run(), image.Run()); err != nil {
-		return err
+	if noticed, err = t.underLoad("", all[installing:len(all)-1]); err != nil {
+		return noticed, err
 	}
-	return t.run("ctr -n k8s.io images import barnabas-image-" + runtime.GOARCH + ".tar")
+	return noticed, t.run(all[len(all)-1].script+"\nkubectl wait --for=delete pod --all --timeout 2m && kubectl delete pvc --all", "")
 }
 
-// plain runs the commands for a cluster without security, with a load from the first record to the removal.
-func (t *tester) plain(scripts []string) error {
-	var producer *exec.Cmd
-	var input io.Closer // ends the producer
-	var output strings.Builder
-	for i, script := range scripts {
-		if i == 2 { // there is a cluster, and it has taken a record
-			program, err := os.Executable()
-			if err != nil {
-				return err
-			}
-			producer = exec.Command(t.enter, program, "load", "barnabas.default.svc.cluster.local:9092")
-			producer.Stdout, producer.Stderr = &output, os.Stderr
-			if input, err = producer.StdinPipe(); err != nil {
-				return err
-			}
-			if err := producer.Start(); err != nil {
-				return err
-			}
-			defer producer.Process.Kill()
-		}
-		if i == len(scripts)-1 { // the cluster is removed
-			input.Close()
-			if err := producer.Wait(); err != nil {
-				return fmt.Errorf("the producer: %w", err)
-			}
-			var r result
-			if err := json.Unmarshal([]byte(output.String()), &r); err != nil {
-				return err
-			}
-			fmt.Println(r)
-			if r.Refused+r.Lost+r.Twice > 0 || r.Pause > maxPause || r.Acknowledged == 0 {
-				return fmt.Errorf("a planned change was seen by clients: %s %s", r, r.Failure)
-			}
-		}
-		if err := t.run(script); err != nil {
+// secure runs the commands for a secure cluster.
+func (t *tester) secure(all []block) error {
+	for _, b := range all {
+		if err := t.run(b.script, t.now); err != nil {
 			return err
 		}
 	}
-	return t.run("kubectl wait --for=delete pod --all --timeout 2m && kubectl delete pvc --all")
+	return t.run("helm uninstall barnabas --wait && kubectl delete pvc --all", "")
 }
 
-// run runs a script on the node, and shows it.
-func (t *tester) run(script string) error {
-	script = strings.ReplaceAll(strings.ReplaceAll(script, "REGISTRY/barnabas", "barnabas"), "image.tag=TAG", "image.tag="+t.image)
+// underLoad runs steps while a producer with the given properties file goes on. noticed is the producer's verdict.
+func (t *tester) underLoad(properties string, steps []block) (noticed, err error) {
+	producer := exec.Command(t.enter, "./load", "barnabas.default.svc.cluster.local:9092", properties)
+	producer.Dir, producer.Stderr = t.dir, os.Stderr
+	input, err := producer.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	pipe, err := producer.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := producer.Start(); err != nil {
+		return nil, err
+	}
+	output := bufio.NewReader(pipe)
+	_, err = output.ReadString('\n') // it writes
+	for i := 0; err == nil && i < len(steps); i++ {
+		fmt.Fprintln(input, steps[i].heading)
+		err = t.run(steps[i].script, t.now)
+	}
+	input.Close()
+	io.Copy(os.Stdout, output)
+	if noticed = producer.Wait(); noticed != nil {
+		noticed = fmt.Errorf("the producer: %w", noticed)
+	}
+	return noticed, err
+}
+
+// run runs a script on the node, and shows it. tag is that of the image which it installs.
+func (t *tester) run(script, tag string) error {
+	script = strings.NewReplacer("REGISTRY/barnabas", "barnabas", "image.tag=TAG", "image.tag="+tag, "NEW_TAG", t.now).Replace(script)
 	cmd := visible(t.enter, "bash", "-euxo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = t.dir, append(os.Environ(), "PATH="+t.dir+":"+os.Getenv("PATH"))
 	began := time.Now()
@@ -166,11 +172,19 @@ func visible(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// block is a code block of a page, with the last heading before it.
+type block struct{ heading, script string }
+
 // blocks returns the code blocks of a page that begin with the given words.
-func blocks(page, info string) (list []string) {
-	for _, part := range strings.Split(page, "\n```"+info+"\n")[1:] {
-		block, _, _ := strings.Cut(part, "\n```")
-		list = append(list, block)
+func blocks(page, info string) (list []block) {
+	parts := strings.Split(page, "\n```"+info+"\n")
+	heading := ""
+	for i, part := range parts[1:] {
+		if at := strings.LastIndex(parts[i], "\n##"); at >= 0 {
+			heading, _, _ = strings.Cut(strings.TrimLeft(parts[i][at:], "\n# "), "\n")
+		}
+		script, _, _ := strings.Cut(part, "\n```")
+		list = append(list, block{heading, script})
 	}
 	return list
 }
