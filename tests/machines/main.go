@@ -55,7 +55,7 @@ func main() {
 	}
 }
 
-func run(from string, secure bool) error {
+func run(from string, secure bool) (err error) {
 	cache, err := peers.OpenCache(os.Stderr)
 	if err != nil {
 		return err
@@ -76,7 +76,13 @@ func run(from string, secure bool) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%w; the logs are %s/*/broker.log", err, dir)
+		} else {
+			os.RemoveAll(dir)
+		}
+	}()
 	build := exec.Command("go", "build", "-trimpath", "-o", filepath.Join(dir, "load"), "./tests/walk/load")
 	build.Dir, build.Stderr = cache.Root, os.Stderr
 	if err := build.Run(); err != nil {

@@ -41,6 +41,7 @@ type step struct {
 	acknowledged []int // numbers of records
 	refused      int
 	pause        time.Duration // longest time without an acknowledgement in a partition
+	pauseEnded   time.Time
 }
 
 func main() {
@@ -89,11 +90,11 @@ func run(bootstrap, properties string) error {
 		}
 		fmt.Printf("%-28.28s %12d %7d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.refused, lost, twice, s.pause.Seconds())
 		if s.refused+lost+twice > 0 || s.pause > maxPause {
-			seen = append(seen, s.name)
+			seen = append(seen, s.name+", where the longest pause ended at "+s.pauseEnded.Format("15:04:05.000"))
 		}
 	}
 	if len(seen) > 0 {
-		return errors.Join(fmt.Errorf("the producer has noticed %q", seen), refusal)
+		return errors.Join(fmt.Errorf("the producer has noticed: %s", strings.Join(seen, "; ")), refusal)
 	}
 	return nil
 }
@@ -132,7 +133,9 @@ func write(client *kgo.Client) (steps []*step, refusal error) {
 				return
 			}
 			current.acknowledged = append(current.acknowledged, n)
-			current.pause = max(current.pause, time.Since(last[record.Partition]))
+			if pause := time.Since(last[record.Partition]); pause > current.pause {
+				current.pause, current.pauseEnded = pause, time.Now()
+			}
 			last[record.Partition] = time.Now()
 		})
 		time.Sleep(loadInterval)
