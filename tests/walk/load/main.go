@@ -58,7 +58,9 @@ func run(bootstrap, properties string) error {
 		return err
 	}
 	client, err := kgo.NewClient(append(conf.Kgo(), kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.DefaultProduceTopic(loadTopic),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(2*time.Minute), kgo.MetadataMinAge(100*time.Millisecond))...)
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(2*time.Minute), kgo.MetadataMinAge(100*time.Millisecond),
+		// The library doubles its own pause with each failure, up to seconds. That would be measured instead of the cluster.
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))...)
 	if err != nil {
 		return err
 	}
@@ -149,8 +151,12 @@ func readAll(client *kgo.Client) (map[int]int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
+	for cmp.Or(err, ends.Error()) != nil && ctx.Err() == nil { // the last step may have just stopped a broker
+		time.Sleep(100 * time.Millisecond)
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
+	}
 	if err = cmp.Or(err, ends.Error()); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("list the end offsets: %w", err)
 	}
 	left := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
