@@ -62,14 +62,14 @@ func run(node, only, from string) (err error) {
 	if err != nil {
 		return err
 	}
-	var noticed error // by the producer, which is no reason to stop
+	var noticed [2]error // by the producer, which is no reason to stop
 	if only != "secure" {
-		noticed, err = t.plain(blocks(string(page), "sh"))
+		noticed[0], err = t.plain(blocks(string(page), "sh"))
 	}
 	if only != "plain" && err == nil {
-		err = t.secure(blocks(string(page), "sh secure"))
+		noticed[1], err = t.secure(blocks(string(page), "sh secure"))
 	}
-	return errors.Join(noticed, err)
+	return errors.Join(noticed[0], noticed[1], err)
 }
 
 // install builds the programs, and gives the node the images of this tree and of an earlier revision.
@@ -113,14 +113,34 @@ func (t *tester) plain(all []block) (noticed, err error) {
 	return noticed, t.run(all[len(all)-1].script+"\nkubectl wait --for=delete pod --all --timeout 2m && kubectl delete pvc --all", "")
 }
 
-// secure runs the commands for a secure cluster.
-func (t *tester) secure(all []block) error {
-	for _, b := range all {
-		if err := t.run(b.script, t.now); err != nil {
-			return err
-		}
+// adminProperties writes the settings of a client of the secure cluster.
+const adminProperties = `cat > admin.properties <<END
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=certs/ca.pem
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=$(kubectl get secret barnabas-admin -o jsonpath={.data.login} | base64 -d)
+END`
+
+// awaitCertificate waits until all brokers show the newest certificate.
+const awaitCertificate = `set +x
+for n in 0 1 2; do
+  until [ "$(openssl s_client -connect barnabas-$n.barnabas-nodes:9092 < /dev/null 2> /dev/null | openssl x509 -noout -serial)" = "$(openssl x509 -in certs/barnabas.pem -noout -serial)" ]; do
+    [ $SECONDS -lt 180 ] || { echo "barnabas-$n still has its old certificate"; exit 1; }
+    sleep 1
+  done
+done`
+
+// secure runs the commands for a secure cluster, with a load after its installation. The last of them renew the certificate.
+func (t *tester) secure(all []block) (noticed, err error) {
+	if err := t.run(all[0].script+"\n"+adminProperties, t.now); err != nil {
+		return nil, err
 	}
-	return t.run("helm uninstall barnabas --wait && kubectl delete pvc --all", "")
+	all[len(all)-1].script += "\n" + awaitCertificate
+	if noticed, err = t.underLoad("admin.properties", all[1:]); err != nil {
+		return noticed, err
+	}
+	return noticed, t.run("helm uninstall barnabas --wait && kubectl delete pvc --all", "")
 }
 
 // underLoad runs steps while a producer with the given properties file goes on. noticed is the producer's verdict.
