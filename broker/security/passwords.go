@@ -18,7 +18,7 @@ type Passwords struct {
 }
 
 // Passwords returns the checker for the passwords of the listener's users; nil if no mechanism of the listener has
-// passwords. It follows changes of the settings and of the users.
+// passwords. The checker uses the current credentials, so it stays valid when users or passwords change.
 func (l *Listener) Passwords() *Passwords {
 	if l.gate == nil {
 		return nil
@@ -39,8 +39,8 @@ func (l *Listener) Passwords() *Passwords {
 var errTooManyLogins = errors.New("too many logins from this address wait to be checked")
 
 // Check returns the user that the name and the password belong to. If no mechanism accepts them, err has the reason of
-// each one, for the log. The result temporary means that a mechanism could not check the password now, so that another
-// attempt may succeed.
+// each one, for the log. If temporary is true, a mechanism could not check the password at the moment,
+// and a retry may succeed.
 func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (who *auth.Identity, temporary bool, err error) {
 	var reasons []error
 	for _, m := range p.mechanisms {
@@ -60,7 +60,7 @@ func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password st
 	return nil, temporary, errors.Join(reasons...)
 }
 
-// Unchanged returns a function that reports whether the user's entry in the settings of PLAIN is still what it is now.
+// Unchanged notes the user's PLAIN password, and returns a function that reports whether it is still the same.
 // Call Unchanged before Check, so that no change in between is missed. The function does not block.
 func (p *Passwords) Unchanged(user string) func() bool {
 	for _, m := range p.mechanisms {

@@ -88,7 +88,7 @@ func TestDrainedBrokersGetNothingNew(t *testing.T) {
 
 	o.run(0, "topic", "create", "payments", "-p", "6", "-r", "1")
 	o.expect("(drained: 2,3). \"barnabas cluster balance --drained --execute\" gives", o.run(1, "topic", "create", "invoices", "-r", "2"))
-	o.expect("left out without --drained: 2,3", o.run(0, "cluster", "balance", "-x", "-w", "1m"))
+	o.expect("skipping the drained brokers 2,3", o.run(0, "cluster", "balance", "-x", "-w", "1m"))
 	o.run(0, "cluster", "reassign", "payments", "-r", "1", "-x", "-w", "1m")
 	o.expect("not counting the drained brokers 2,3", o.run(1, "cluster", "reassign", "payments", "-r", "2"))
 	o.expect("broker 1 cannot be drained: no other broker is available", o.run(1, "cluster", "drain", "1"))

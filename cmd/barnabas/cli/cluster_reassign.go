@@ -25,7 +25,7 @@ Drained brokers get replicas only if you name them.`,
 			f.int32(&o.replicas, "replicas", 'r', "N", "new number of replicas per partition")
 			f.string(&o.brokers, "brokers", 0, "1,2,3", "place the replicas only on these brokers")
 			f.notEmpty()
-			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "brokers of each partition, as in 1:2 for one partition; the first is the preferred leader")
+			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
 			f.string(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
 			f.bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
 			m.flags(f)
@@ -171,10 +171,10 @@ func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []in
 			wanted = len(t.Replicas)
 		}
 		if !p.place(t, wanted) {
-			why, do := "there are "+count(len(p.brokers), "broker")+" for them", ""
+			why, do := "each needs its own broker, and only "+count(len(p.brokers), "broker")+" can be used", ""
 			if len(only) == 0 && len(excluded) > 0 {
 				why += ", not counting the drained brokers " + numbers(excluded)
-				do = "Name drained brokers with --brokers, or give all of them replicas again: " + metadata.UndrainCommand
+				do = "To use a drained broker, list it in --brokers with the others. To use all drained brokers again, run: " + metadata.UndrainCommand
 			}
 			return nil, &failure{what: fmt.Sprintf("%s-%d cannot have %s", t.Topic, t.Partition, count(wanted, "replica")), why: why, do: do}
 		}
@@ -283,7 +283,7 @@ func readReassignment(name string, stdin io.Reader) ([]replicaMove, error) {
 	}
 	for _, m := range plan.Partitions {
 		if slices.ContainsFunc(m.LogDirs, func(dir string) bool { return dir != "any" }) {
-			err = fmt.Errorf("it chooses directories for %s-%d, which this command does not: log_dirs may only be \"any\"", m.Topic, m.Partition)
+			err = fmt.Errorf("the plan sets directories for %s-%d, but this command supports only \"any\" in log_dirs", m.Topic, m.Partition)
 		}
 	}
 	if err != nil {
@@ -324,7 +324,7 @@ copied from the in-sync replicas. A drained broker gets no new replicas until a 
 			}
 			return m.run(e, replicaTask{
 				plan: func(s *clusterState) ([]replicaMove, error) { return s.drain(ids) },
-				// Until the last copy is complete, the replica on a draining broker may be the only one.
+				// Keep waiting: until the new replicas catch up, a draining broker may hold the only complete replica.
 				pending: func(p *clusterPartition) bool { return intersects(p.Replicas, ids) || intersects(p.Origin, ids) },
 				drains:  ids,
 			})
@@ -404,7 +404,7 @@ func clusterBalanceCommand() *command {
 						excluded = s.Drained
 					}
 					if len(excluded) > 0 && !leaders {
-						fmt.Fprintf(e.stderr, "drained, and left out without --drained: %s\n", numbers(excluded))
+						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", numbers(excluded))
 					}
 					p := newReplicaPlan(s.Brokers, s.Partitions, excluded...)
 					before := p.ledLoad()
