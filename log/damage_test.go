@@ -89,6 +89,25 @@ func TestSegmentCutAfterCleanStop(t *testing.T) {
 	}
 }
 
+func TestLastSegmentWithEarlierOffsetsHidesNoOtherSegments(t *testing.T) {
+	dir, partition := damagedDir(t)
+	first, err := os.ReadFile(filepath.Join(partition, segmentName(0, logSuffix)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _, size, err := protocol.PeekBatch(first)
+	last := lastSegment(t, partition)
+	if err := errors.Join(err, os.WriteFile(last, first[:size], 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	base, _, _ := parseSegmentName(filepath.Base(last))
+	l := testManager(t, dir, nil).Get(testPartition)
+	if end := l.LogEndOffset(); end != base {
+		t.Fatalf("the log ends at %d, and its damaged segment begins at %d", end, base)
+	}
+	wantRange(t, readAll(t, l, 1<<20), 0, base)
+}
+
 func TestADirectoryOrADeadLinkForAFileTakesOnlyItsPartitionOffline(t *testing.T) {
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
 		for _, what := range []string{"directory", "link"} {

@@ -295,17 +295,21 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 	scan := l.manager.scanner()
 	defer l.manager.scanners.Put(scan)
 	scan.reset(o.file.f, o.path, int64(e.value), size)
-	next := s.baseOffset
+	next, lastPos := s.baseOffset, int64(-1)
 	for {
 		ok, err := scan.scan()
 		if err != nil {
 			return 0, err
 		}
 		if !ok {
-			return next, nil
+			break
 		}
-		next = scan.header.lastOffset + 1
+		next, lastPos = scan.header.lastOffset+1, scan.header.pos
 	}
+	if lastPos >= 0 && next <= s.baseOffset { // as the log's end, this would hide the segments before this one
+		return 0, &CorruptBatchError{Path: o.path, Pos: lastPos, Err: fmt.Errorf("%w: offset %d in a segment that begins at %d", protocol.ErrBatchLength, next-1, s.baseOffset)}
+	}
+	return next, nil
 }
 
 // replayProducers applies the batches between two offsets to the producers' state, as when they were appended. It also
