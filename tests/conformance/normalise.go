@@ -22,6 +22,10 @@ type symbols struct {
 	texts []string // pairs of id and name, for ids inside of other texts
 
 	answers int // that were normalised
+
+	// noSharedQuotas leaves out the quotas of the empty name and of IP addresses. These names cannot have a script's prefix, and
+	// generated AlterClientQuotas requests change their quotas while other scripts run.
+	noSharedQuotas bool
 }
 
 // typed is an id of one kind.
@@ -135,7 +139,7 @@ func (s *symbols) foreign(v any) bool {
 			return true // of DescribeLogDirs: its size depends on all scripts
 		}
 		for _, f := range v.Fields {
-			if name, ok := f.Value.(string); ok && s.foreign(name) {
+			if name, ok := f.Value.(string); ok && (s.foreign(name) || s.noSharedQuotas && f.Name == "EntityName" && isSharedName(name)) {
 				return true
 			}
 			if entity, ok := f.Value.(wire.List); ok && f.Name == "Entity" && slices.ContainsFunc(entity, s.foreign) {
@@ -147,6 +151,9 @@ func (s *symbols) foreign(v any) bool {
 	}
 	return false
 }
+
+// isSharedName reports whether generated requests of all scripts use a name as it is, without the script's prefix.
+func isSharedName(name string) bool { return name == "" || strings.HasPrefix(name, "127.") }
 
 // place is a field of an answer, wherever it stands in it.
 type place struct {

@@ -166,7 +166,7 @@ func (m *maker) makeAbsent(s *wire.Struct, field string) {
 // addresses, which cannot have it.
 func (m *maker) makeOwn(s *wire.Struct, field string) {
 	name, ok := s.Get(field).(string)
-	if !ok || name == "" || strings.HasPrefix(name, standInPrefix) || strings.HasPrefix(name, "127.") {
+	if !ok || isSharedName(name) || strings.HasPrefix(name, standInPrefix) {
 		return
 	}
 	s.Set(field, m.name(name)[:max(len(name), min(len(standInPrefix)+len(name), 100))])
