@@ -120,6 +120,14 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 		}
 		return false, nil
 	}
+	// Planning can take seconds, and Kafka has no conditional reassignment. So the last thing before it is another look.
+	later, err := a.state(ctx)
+	if err != nil {
+		return false, err
+	}
+	if s.isOutdated(later, next) {
+		return true, nil
+	}
 	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", numbers(gone))
 	return true, a.reassign(ctx, next)
 }

@@ -102,6 +102,20 @@ func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 	return p.moves
 }
 
+// isOutdated reports whether moves that were planned from s must not begin in the later state: a reassignment has begun, one of
+// their partitions has changed, or other brokers may get replicas.
+func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool {
+	hasBegun := func(t clusterPartition) bool {
+		before, known := s.find(t.Topic, t.Partition)
+		return t.Moving && (!known || !before.Moving)
+	}
+	hasChanged := func(m replicaMove) bool {
+		t, known := later.find(m.Topic, m.Partition)
+		return !known || !slices.Equal(t.Replicas, m.From)
+	}
+	return !slices.Equal(s.receivers(), later.receivers()) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
+}
+
 // replacements returns the moves that give other brokers the replicas of those that are gone. A partition without a
 // leader stays as it is, because only a broker that is gone has its records.
 func (s *clusterState) replacements(gone []int32) []replicaMove {

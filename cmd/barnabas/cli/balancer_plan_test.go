@@ -37,6 +37,31 @@ func TestStepOfTheBalancerIsBounded(t *testing.T) {
 	}
 }
 
+func TestChangesThatOutdateAPlan(t *testing.T) {
+	state := func() *clusterState {
+		return &clusterState{Brokers: []clusterBroker{{ID: 1, Live: true}, {ID: 2, Live: true}}, index: map[partitionName]int{{"a", 0}: 0, {"b", 0}: 1},
+			Partitions: []clusterPartition{{Topic: "a", Replicas: []int32{1}}, {Topic: "b", Replicas: []int32{1}}}}
+	}
+	for _, tt := range []struct {
+		name   string
+		change func(*clusterState)
+		want   bool
+	}{
+		{"nothing", func(*clusterState) {}, false},
+		{"the partition has other replicas", func(s *clusterState) { s.Partitions[0].Replicas = []int32{1, 2} }, true},
+		{"it is deleted", func(s *clusterState) { delete(s.index, partitionName{"a", 0}) }, true},
+		{"another one is being reassigned", func(s *clusterState) { s.Partitions[1].Moving = true }, true},
+		{"a broker is drained", func(s *clusterState) { s.Drained = []int32{2} }, true},
+		{"a broker is away", func(s *clusterState) { s.Brokers[1].Live = false }, true},
+	} {
+		later := state()
+		tt.change(later)
+		if got := state().isOutdated(later, []replicaMove{{Topic: "a", From: []int32{1}, To: []int32{2}}}); got != tt.want {
+			t.Errorf("%s: outdated is %v", tt.name, got)
+		}
+	}
+}
+
 func TestProgressTellsTheTimeLeft(t *testing.T) {
 	var p progress
 	began := time.Now()

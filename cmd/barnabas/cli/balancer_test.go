@@ -111,6 +111,51 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	stepUntil("the replacement in the stuck topic", replaced("stuck"))
 }
 
+// onLine is a log that calls do for each line with some text.
+type onLine struct {
+	text string
+	do   func()
+}
+
+func (w onLine) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), w.text) {
+		w.do()
+	}
+	return len(line), nil
+}
+
+func TestBalancerKeepsAReassignmentMadeWhileItPlans(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 2, "barnabas.balance=auto")
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "-r", "1", "-p", "2")
+	o.run(0, "cluster", "reassign", "orders", "--assignment", "1,1", "--execute", "--wait", "1m")
+	o.run(0, "produce", "orders", "a")
+
+	// The balancer logs in the middle of its planning if it cannot read the load.
+	brokers[0].AddRule(brokertest.Rule{API: "ListOffsets", Error: "INVALID_REQUEST"})
+	reassigned := false
+	log := onLine{"The load of partitions is not known", func() {
+		brokers[0].RemoveRules()
+		o.run(0, "cluster", "reassign", "orders", "--assignment", "1:2,1:2", "--execute", "--wait", "1m")
+		brokertest.AwaitMetadata(t, brokers...)
+		reassigned = true
+	}}
+	for deadline := time.Now().Add(2 * time.Minute); !reassigned; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the balancer has not planned")
+		}
+		balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+			Logger: slog.New(slog.NewTextHandler(log, nil))}
+		balancer.Step(t.Context(), time.Now())
+	}
+	brokertest.AwaitMetadata(t, brokers...)
+	for i, p := range brokers[0].Store().Image().Topic("orders").Partitions {
+		if !slices.Equal(p.Replicas, []int32{1, 2}) || len(p.Removing) > 0 {
+			t.Errorf("partition %d: %+v", i, p)
+		}
+	}
+}
+
 func TestLoadIsWhatWasWrittenInTheLastHour(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 2)
 	o := newOperator(t, brokers)
