@@ -84,8 +84,7 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	}
 	gone := b.plan.noteAway(s, now, replaceAfter)
 	copying := slices.IndexFunc(s.Partitions, func(p clusterPartition) bool { return s.isCopying(&p) })
-	moves, why := s.replacements(gone), "Copying replicas of brokers that are gone to the others"
-	if len(moves) == 0 {
+	if len(s.replacements(gone, nil)) == 0 {
 		b.plan.heldSince = time.Time{}
 		if copying >= 0 || len(gone) > 0 || !b.plan.wantsBalance(s, now) {
 			return copying >= 0, nil
@@ -96,6 +95,7 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 		return false, err
 	}
 	s.setSizes(largestReplicas(replicas))
+	moves, why := s.replacements(gone, room), "Copying replicas of brokers that are gone to the others"
 	if len(gone) == 0 {
 		if b.plan.needsPlan(s) {
 			if err := a.setLoads(ctx, s, now); err != nil {

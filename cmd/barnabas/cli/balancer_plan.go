@@ -117,9 +117,14 @@ func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool
 }
 
 // replacements returns the moves that give other brokers the replicas of those that are gone. A partition without a
-// leader stays as it is, because only a broker that is gone has its records.
-func (s *clusterState) replacements(gone []int32) []replicaMove {
+// leader stays as it is, because only a broker that is gone has its records. room is as for nextMoves. A broker without room
+// for a replica is chosen only if no other has room, and nextMoves then holds the move back.
+func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []replicaMove {
 	plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
+	_, copying, held := s.usage()
+	plan.fits = func(t *clusterPartition, id int32) bool {
+		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && leavesAFifth(room[id], held[id], copying[id]+plan.gets[id]+t.Size)
+	}
 	for _, id := range gone {
 		plan.drain(id) // a replica for which no broker is left stays
 	}
@@ -129,12 +134,9 @@ func (s *clusterState) replacements(gone []int32) []replicaMove {
 	})
 }
 
-// nextMoves chooses the moves of one step. room has the free bytes of each data directory. The fullest one counts, because a
-// broker chooses the directory of a replica without knowing its size. No broker gets more than half of that, nor anything
-// that leaves less than a fifth of its space free. Nothing is copied from or to a broker that has not told its sizes.
-// Copies that are under way count as part of the step, and their partitions are not moved.
-func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
-	partitions, bytes, held := map[int32]int{}, map[int32]int64{}, map[int32]int64{}
+// usage returns, by broker, how many partitions it copies for reassignments, their bytes, and the bytes of its other replicas.
+func (s *clusterState) usage() (partitions map[int32]int, bytes, held map[int32]int64) {
+	partitions, bytes, held = map[int32]int{}, map[int32]int64{}, map[int32]int64{}
 	for _, t := range s.Partitions {
 		for _, id := range t.Replicas {
 			if s.isCopying(&t) && !slices.Contains(t.ISR, id) {
@@ -145,14 +147,29 @@ func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (n
 			}
 		}
 	}
+	return partitions, bytes, held
+}
+
+// leavesAFifth reports whether a broker that holds some bytes and gets more keeps a fifth of its space free. room has the free
+// bytes of its data directories, and is not empty.
+func leavesAFifth(room []int64, held, gets int64) bool {
+	return slices.Min(room)*int64(len(room))-gets >= (held+gets)/4
+}
+
+// nextMoves chooses the moves of one step. room has the free bytes of each data directory. The fullest one counts, because a
+// broker chooses the directory of a replica without knowing its size. No broker gets more than half of that, nor anything
+// that leaves less than a fifth of its space free. Nothing is copied from or to a broker that has not told its sizes.
+// Copies that are under way count as part of the step, and their partitions are not moved.
+func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
+	partitions, bytes, held := s.usage()
 	for _, m := range moves {
 		t, _ := s.find(m.Topic, m.Partition)
 		if s.isCopying(t) || slices.ContainsFunc(m.added(), func(id int32) bool {
 			if len(room[id]) == 0 || len(room[t.Leader]) == 0 || partitions[id] >= stepPartitions || bytes[id] >= stepBytes {
 				return true
 			}
-			free, gets := slices.Min(room[id]), bytes[id]+t.Size
-			return gets > free/2 || free*int64(len(room[id]))-gets < (held[id]+gets)/4
+			gets := bytes[id] + t.Size
+			return gets > slices.Min(room[id])/2 || !leavesAFifth(room[id], held[id], gets)
 		}) {
 			continue
 		}

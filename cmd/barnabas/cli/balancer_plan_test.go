@@ -37,6 +37,28 @@ func TestStepOfTheBalancerIsBounded(t *testing.T) {
 	}
 }
 
+// Broker 3 is in the rack of the broker that is gone, and has room for a few of its replicas only.
+func TestReplacementsGoWhereThereIsRoom(t *testing.T) {
+	s := &clusterState{index: map[partitionName]int{},
+		Brokers: []clusterBroker{{ID: 1, Rack: "a", Live: true}, {ID: 2, Rack: "b"}, {ID: 3, Rack: "b", Live: true}, {ID: 4, Rack: "a", Live: true}}}
+	for i := range int32(10) {
+		s.index[partitionName{"orders", i}] = int(i)
+		s.Partitions = append(s.Partitions, clusterPartition{Topic: "orders", Partition: i, Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1}, Size: 100})
+	}
+	room := map[int32][]int64{1: {0}, 3: {400}, 4: {1 << 40}}
+	got := map[int32]int{}
+	for next := s.nextMoves(s.replacements([]int32{2}, room), room); len(next) > 0; next = s.nextMoves(s.replacements([]int32{2}, room), room) {
+		for _, m := range next {
+			s.Partitions[m.Partition].Replicas = m.To
+			got[m.To[1]]++
+			room[m.To[1]][0] -= 100
+		}
+	}
+	if got[3] != 3 || got[4] != 7 {
+		t.Errorf("replicas by broker: %v", got)
+	}
+}
+
 func TestChangesThatOutdateAPlan(t *testing.T) {
 	state := func() *clusterState {
 		return &clusterState{Brokers: []clusterBroker{{ID: 1, Live: true}, {ID: 2, Live: true}}, index: map[partitionName]int{{"a", 0}: 0, {"b", 0}: 1},

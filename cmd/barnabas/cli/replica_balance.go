@@ -13,7 +13,7 @@ import (
 //  3. Brokers have about as many replicas, whatever their sizes.
 //  4. Brokers have about as much load; see [loadBalancer].
 //
-// No move reduces the number of racks that a partition is in.
+// Before that, replicas that share a rack move to racks with fewer. No move reduces the number of racks that a partition is in.
 type balancer struct {
 	plan    *replicaPlan
 	brokers []int32 // those that may get replicas
@@ -59,6 +59,10 @@ func newBalancer(p *replicaPlan) *balancer {
 // balanceReplicas moves replicas as [balancer] says.
 func (p *replicaPlan) balanceReplicas() {
 	b := newBalancer(p)
+	for i := range p.partitions {
+		for b.spreadOnce(i) {
+		}
+	}
 	for topic := range b.topics {
 		b.evenTopic(topic)
 	}
@@ -81,6 +85,35 @@ func (b *balancer) move(i int, from, to int32) {
 	b.counts[b.topicOf[i]][to]++
 	b.bytes[from] -= t.Size
 	b.bytes[to] += t.Size
+}
+
+// spreadOnce moves a replica of a partition to a rack that has at least two fewer of its replicas, and reports whether there was
+// one. Replicas come to share a rack when a broker is replaced while its own rack has no other. Of the possible moves it
+// makes the one that leaves the topic most even.
+func (b *balancer) spreadOnce(i int) bool {
+	t, counts := &b.plan.partitions[i], b.counts[b.topicOf[i]]
+	var best []int // the rank of the best move; higher is better
+	var bestFrom, bestTo int32
+	for _, from := range t.Replicas {
+		shared := b.plan.sharedRack(t, from, from)
+		if shared == 0 || !b.plan.has(from) {
+			continue
+		}
+		for _, to := range b.brokers {
+			gain := shared - b.plan.sharedRack(t, from, to)
+			if gain <= 0 || b.plan.racks[to] == "" || !b.mayMove(i, from, to) {
+				continue
+			}
+			rank := []int{gain, counts[from] - counts[to], b.plan.replicas[from] - b.plan.replicas[to], bools(from != t.Replicas[0])}
+			if slices.Compare(rank, best) > 0 {
+				best, bestFrom, bestTo = rank, from, to
+			}
+		}
+	}
+	if best != nil {
+		b.move(i, bestFrom, bestTo)
+	}
+	return best != nil
 }
 
 // evenTopic moves replicas of a topic until brokers differ by one at most.

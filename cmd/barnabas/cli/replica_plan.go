@@ -25,11 +25,15 @@ type replicaPlan struct {
 	before     [][]int32          // before[i] holds the current replicas of partitions[i]
 	replicas   map[int32]int      // number of replicas by broker
 	preferred  map[int32]int      // by broker, the number of partitions that prefer it as leader
+	gets       map[int32]int64    // by broker, the bytes of the replicas that replace has given to it
+	// fits reports whether a broker has room for a replica of t. By default every broker has.
+	fits func(t *clusterPartition, id int32) bool
 }
 
 // newReplicaPlan starts a plan in which the excluded brokers get no new replicas.
 func newReplicaPlan(brokers []clusterBroker, partitions []clusterPartition, excluded ...int32) *replicaPlan {
-	p := &replicaPlan{racks: map[int32]string{}, partitions: slices.Clone(partitions), replicas: map[int32]int{}, preferred: map[int32]int{}}
+	p := &replicaPlan{racks: map[int32]string{}, partitions: slices.Clone(partitions), replicas: map[int32]int{}, preferred: map[int32]int{},
+		gets: map[int32]int64{}, fits: func(*clusterPartition, int32) bool { return true }}
 	for _, b := range brokers {
 		p.racks[b.ID] = b.Rack
 		if b.Live && !slices.Contains(excluded, b.ID) {
@@ -67,6 +71,7 @@ func (p *replicaPlan) replace(t *clusterPartition, from, to int32) {
 	t.Replicas[i] = to
 	p.replicas[from]--
 	p.replicas[to]++
+	p.gets[to] += t.Size
 	if i == 0 {
 		p.preferred[from]--
 		p.preferred[to]++
@@ -111,16 +116,16 @@ func (p *replicaPlan) drain(id int32) (left []*clusterPartition) {
 	return left
 }
 
-// best returns the broker that should get a new replica of t. It prefers the rack with the fewest replicas of t, and then
-// the broker with the fewest replicas. The parameter from is the broker whose replica is being replaced, or -1 if a replica
-// is being added.
+// best returns the broker that should get a new replica of t. It prefers brokers with room, then the rack with the fewest
+// replicas of t, and then the broker with the fewest replicas. The parameter from is the broker whose replica is being
+// replaced, or -1 if a replica is being added.
 func (p *replicaPlan) best(t *clusterPartition, from int32) (id int32, ok bool) {
 	candidates := slices.DeleteFunc(slices.Clone(p.brokers), func(b clusterBroker) bool { return slices.Contains(t.Replicas, b.ID) })
 	if len(candidates) == 0 {
 		return -1, false
 	}
 	return slices.MinFunc(candidates, func(a, b clusterBroker) int {
-		return cmp.Or(cmp.Compare(p.sharedRack(t, from, a.ID), p.sharedRack(t, from, b.ID)),
+		return cmp.Or(cmp.Compare(bools(p.fits(t, b.ID)), bools(p.fits(t, a.ID))), cmp.Compare(p.sharedRack(t, from, a.ID), p.sharedRack(t, from, b.ID)),
 			cmp.Compare(p.replicas[a.ID], p.replicas[b.ID]), cmp.Compare(a.ID, b.ID))
 	}).ID, true
 }

@@ -96,6 +96,31 @@ func TestReplicaPlanKeepsRacksApart(t *testing.T) {
 	}
 }
 
+// Rack c was away, and its replicas were copied to the others. Even shares alone would give it only some of them back.
+func TestBalanceSpreadsOverRacksAgain(t *testing.T) {
+	var brokers []clusterBroker
+	for i, rack := range []string{"a", "a", "b", "b", "c", ""} {
+		brokers = append(brokers, clusterBroker{ID: int32(i), Rack: rack, Live: true})
+	}
+	var partitions []clusterPartition
+	for i := range int32(12) {
+		partitions = append(partitions, clusterPartition{Topic: "t", Partition: i, Replicas: []int32{i % 4, (i + 1) % 4, (i + 2) % 4}})
+	}
+	for _, brokers := range [][]clusterBroker{brokers[:5], brokers} {
+		p := newReplicaPlan(brokers, partitions)
+		p.balanceReplicas()
+		for _, planned := range p.partitions {
+			if slices.ContainsFunc(planned.Replicas, func(id int32) bool { return p.sharedRack(&planned, id, id) > 0 }) {
+				t.Errorf("%d brokers: partition %d is on %v", len(brokers), planned.Partition, planned.Replicas)
+			}
+		}
+		again := newReplicaPlan(brokers, p.partitions)
+		if again.balanceReplicas(); len(again.moves()) > 0 {
+			t.Errorf("%d brokers: the next plan moves %+v", len(brokers), again.moves())
+		}
+	}
+}
+
 // A fourth broker gets a quarter of the data, however sizes are distributed, and no more is copied than that needs.
 func TestBalanceGivesNewBrokerItsShareOfBytes(t *testing.T) {
 	seed := rand.Int63()
