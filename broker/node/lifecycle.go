@@ -126,13 +126,17 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 		}
 	}
 	// A directory that failed earlier is no longer registered, but the partitions that were in sync there still name it.
-	failed, missing := []protocol.UUID(nil), false
+	var failed []protocol.UUID
+	missing, alone := 0, 0 // replicas without a log, and those of them whose partition has no other in-sync replica
 	for topic := range image.Topics() {
 		for i, p := range topic.Partitions {
 			if !p.HasReplica(n.NodeID) || n.opts.Logs.Get(protocol.TopicPartition{Topic: topic.Name, Partition: int32(i)}) != nil {
 				continue
 			}
-			missing = true
+			missing++
+			if !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != n.NodeID }) {
+				alone++
+			}
 			dir := p.Directory(n.NodeID)
 			if p.InISR(n.NodeID) && metadata.IsDirectoryKnown(dir) &&
 				!slices.Contains(present, dir) && !slices.Contains(absent, dir) && !slices.Contains(failed, dir) {
@@ -140,11 +144,17 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 			}
 		}
 	}
-	if !missing || len(absent)+len(failed) == 0 {
+	if missing == 0 || len(absent)+len(failed) == 0 {
 		return nil
 	}
 	gone := slices.Concat(absent, failed)
-	n.Logger.Warn("Data directories that this broker had are missing, and partitions without a log stay offline", "directoryIds", gone)
+	if alone == 0 {
+		n.Logger.Warn("Data directories that this broker had are missing or were emptied; their replicas are copied again from other brokers",
+			"directoryIds", gone, "replicas", missing)
+	} else {
+		n.Logger.Warn("Data directories that this broker had are missing or were emptied; partitions without another in-sync replica stay offline",
+			"directoryIds", gone, "replicas", missing, "offline", alone)
+	}
 	n.opts.Logs.NoteAbsentDirs(gone)
 	return absent
 }
