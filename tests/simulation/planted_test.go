@@ -43,7 +43,7 @@ var plantedBugs = []plantedBug{
 	{"remembers producers' batches that were cut off", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
 	{"keeps the leader epochs of what was cut off", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/load.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
+	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
 		"		if !BUG {\n			r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n		}\n"},
 	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
 	{"trusts the page cache after a power cut", "log/progress.go", `if p.bootID == "" || len(b) < len(header) || string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`,

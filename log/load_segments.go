@@ -1,0 +1,200 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+)
+
+// recoverSegments checks and repairs the segments that may be damaged, and returns the log end offset.
+func (r *logLoad) recoverSegments() (int64, error) {
+	l := r.log
+	l.segments.Store(&r.segments) // for the lookups that recovery makes
+	if err := r.splitWideSegments(); err != nil {
+		return 0, err
+	}
+	if err := r.checkTxnIndexes(); err != nil {
+		return 0, err
+	}
+	if r.note != nil {
+		// Recovery skips the batches that the progress note covers, so it would miss their epochs.
+		r.epochs.replace(r.note.epochs, r.note.logEndOffset)
+	}
+	end := max(r.logStart, 0)
+	if n := len(r.segments); n > 0 {
+		end = r.segments[n-1].baseOffset
+	}
+	for i := 0; i < len(r.segments); i++ {
+		s := r.segments[i]
+		last := i == len(r.segments)-1
+		if !r.mustRecover(i) {
+			if !last {
+				continue
+			}
+			next, err := l.endOfSegment(s)
+			var corrupt *CorruptBatchError
+			if err == nil {
+				return next, nil
+			}
+			if !errors.As(err, &corrupt) {
+				return 0, err
+			}
+			l.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
+			if whole, err := r.endsAsItWasLeft(s); whole || err != nil {
+				return r.recoveryPoint, err
+			}
+		}
+		limit := int64(1<<63 - 1)
+		if !last {
+			limit = r.segments[i+1].baseOffset
+		}
+		next, cut, err := r.recoverSegment(s, limit)
+		if err != nil {
+			return 0, err
+		}
+		if restored, err := r.restore(s, next, limit); err != nil {
+			return 0, err
+		} else if restored {
+			if next, cut, err = r.recoverSegment(s, limit); err != nil {
+				return 0, err
+			}
+			l.manager.opts.Logger.Info("Restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
+		}
+		end = next
+		if !last && (cut > 0 && !r.overlapped || r.isLost(s, next, limit)) {
+			l.manager.opts.Logger.Warn("A log segment is damaged or was lost, the segments after it are dropped",
+				"partition", l.partition, "baseOffset", s.baseOffset, "offset", next, "segments", len(r.segments)-i-1)
+			if err := r.drop(r.segments[i+1:]); err != nil {
+				return 0, err
+			}
+			r.segments = r.segments[: i+1 : i+1]
+			l.segments.Store(&r.segments)
+		} else if !last && next < limit && r.gapsBelow >= 0 && limit > r.recoveryPoint {
+			// The gap is no loss, and must not count as one after a power cut. A killed truncation leaves such gaps.
+			r.gapsBelow = max(r.gapsBelow, limit)
+		}
+	}
+	return end, nil
+}
+
+// isLost reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
+// offset next. After a power cut, an unsynced file can be short or empty even though the following file exists, because
+// file systems write names and contents at different times.
+func (r *logLoad) isLost(s *segment, end, next int64) bool {
+	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || !r.lostMemory && !r.failed {
+		return false
+	}
+	// If it is unknown which gaps are losses, an empty segment counts as one unless compaction may have left it.
+	return r.gapsBelow >= 0 || s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact
+}
+
+// endsAsItWasLeft reports whether the last segment is damaged only in its middle: the damage is followed by sound
+// batches up to the log end offset of the clean shutdown, and by nothing else. Recovery would cut those batches off.
+func (r *logLoad) endsAsItWasLeft(s *segment) (bool, error) {
+	o, err := r.log.acquire(s, false)
+	if err != nil {
+		return false, err
+	}
+	defer o.file.release()
+	var walk batchWalk
+	walk.reset(o.file.f, o.path, s.size.Load(), s.baseOffset, r.recoveryPoint)
+	sound := int64(0) // bytes up to the end of the last sound batch
+	err = walk.run(func(batch []byte) error {
+		sound = walk.pos + int64(len(batch))
+		return nil
+	}, func(from, to int64, err error) {})
+	return sound == s.size.Load() && walk.next == r.recoveryPoint, err
+}
+
+// mustRecover reports whether the batches of r.segments[i] must be checked.
+func (r *logLoad) mustRecover(i int) bool {
+	s := r.segments[i]
+	last := i == len(r.segments)-1
+	switch {
+	case s.size.Load() > 0 && !r.indexed[s.baseOffset]:
+		return true
+	case r.clean:
+		return false
+	case last:
+		return true
+	case r.segments[i+1].baseOffset <= r.recoveryPoint:
+		return false
+	}
+	return !r.trusts(s, r.segments[i+1].baseOffset)
+}
+
+// trusts reports whether the progress note shows that a segment was complete when the log rolled past it, and the segment
+// is still complete.
+func (r *logLoad) trusts(s *segment, next int64) bool {
+	if r.note == nil || s.baseOffset >= r.note.base {
+		return false
+	}
+	end, err := r.log.endOfSegment(s)
+	return err == nil && end == next && !r.lostPages(s)
+}
+
+// lostPages reports whether the kernel has failed to write some of a segment to the disk. Then neither the page cache
+// nor the progress note can be trusted.
+func (r *logLoad) lostPages(s *segment) bool {
+	if r.failed {
+		return true
+	}
+	o, err := r.log.acquire(s, true)
+	if err != nil {
+		return false // the next step that opens the file returns this error
+	}
+	defer o.file.release()
+	f, ok := o.file.f.(interface{ WritebackError() error })
+	if !ok {
+		return false
+	}
+	if err := f.WritebackError(); err != nil {
+		r.log.manager.opts.Logger.Warn("The system could not write a segment to the disk, its log is checked and written again",
+			"partition", r.log.partition, "file", o.path, "err", err)
+		r.failed, r.note = true, nil
+		// The kernel reports the error only once. Record it in the progress file, so that the next startup still knows
+		// about it if this one is interrupted.
+		r.log.location.Load().dir.progress.fail()
+	}
+	return r.failed
+}
+
+func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err error) {
+	r.recovered = true
+	if err := r.markUnindexed(s); err != nil {
+		return 0, 0, err
+	}
+	rec := segmentRecovery{log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.lostPages(s)}
+	switch {
+	case r.note == nil:
+	case s.baseOffset < r.note.base:
+		rec.trustedPos = s.size.Load()
+	case s.baseOffset == r.note.base && r.note.size <= s.size.Load():
+		rec.trustedPos = r.note.size
+	}
+	next, cut, err = rec.run(r.epochs)
+	r.overlapped = rec.overlapped
+	if err != nil {
+		return 0, 0, fmt.Errorf("recover segment %d: %w", s.baseOffset, err)
+	}
+	if err := r.doubtTxns(s, next, rec.markers); err != nil {
+		return 0, 0, err
+	}
+	return next, cut, nil
+}
+
+// drop renames the files of segments for later deletion. It syncs the directory, so that a power cut cannot bring them
+// back after new batches have been appended.
+func (r *logLoad) drop(segments segmentList) error {
+	l := r.log
+	for _, s := range segments {
+		if err := l.closeSegmentLocked(s); err != nil {
+			return err
+		}
+		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+			if err := l.deleteLater(s.path(r.dir, suffix), l.config.Load().FileDeleteDelay); err != nil {
+				return err
+			}
+		}
+	}
+	return l.fs().SyncDir(r.dir)
+}
