@@ -28,11 +28,13 @@ import (
 func (r *logLoad) splitWideSegments() error {
 	for i := 0; i < len(r.segments)-1; i++ { // a new segment is examined next
 		s, next := r.segments[i], r.segments[i+1]
-		if s.fits(next.baseOffset - 1) {
+		// The copy of an interrupted split can begin within the reach of s. Then only the mark of step 2 is left as a sign.
+		wide := !s.fits(next.baseOffset - 1)
+		if !wide && !slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
 			continue
 		}
-		r.compacted = true // only compaction spreads offsets so far, and a split may leave s empty
 		pos, base, err := r.findSplit(s, next)
+		r.compacted = r.compacted || wide || pos >= 0 // only compaction spreads offsets so far, and a split may leave s empty
 		if err = errors.Join(err, r.log.closeSegmentLocked(s)); err == nil && pos >= 0 {
 			err = r.split(i, pos, base)
 		}

@@ -36,9 +36,19 @@ func wideLog(t *testing.T, indexed bool, change func(segment []byte)) *faultyFS 
 			err = errors.Join(err, failed)
 		}
 	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	appendAt(t, l, 5*farOffset, 1)
-	segments := *l.segments.Load()
 	mustClose(t, m)
+	mergeSegments(t, fsys, *l.segments.Load(), indexed, change)
+	return fsys
+}
+
+// mergeSegments puts the batches of all segments but the last into the first one.
+func mergeSegments(t *testing.T, fsys *faultyFS, segments segmentList, indexed bool, change func(segment []byte)) {
+	t.Helper()
+	var err error
 	const dir = "/d/t-0"
 	for _, suffix := range []string{logSuffix, TxnIndexSuffix, indexSuffix, timeIndexSuffix} {
 		var merged []byte
@@ -58,39 +68,64 @@ func wideLog(t *testing.T, indexed bool, change func(segment []byte)) *faultyFS 
 	if err = errors.Join(err, fsys.SyncDir(dir)); err != nil {
 		t.Fatal(err)
 	}
-	return fsys
+}
+
+// interruptSplit crashes the start on a copy of first at each of its changes, and calls check after the next start.
+func interruptSplit(t *testing.T, first *faultyFS, check func(label string, l *Log)) {
+	t.Helper()
+	for _, powerCut := range []bool{false, true} {
+		for change, died := 1, true; died && !t.Failed(); change++ {
+			label := fmt.Sprintf("power cut %v, change and seed %d", powerCut, change)
+			random := rand.New(rand.NewPCG(1, uint64(change)))
+			fsys := first.cutPower(random)
+			options := ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: fsys, BootID: "2", NoBackground: true, RecoveryThreads: 1}
+			fsys.dieAfter(change)
+			if m, err := OpenManager(t.Context(), options); err == nil {
+				kill(m)
+			}
+			if died = fsys.revive(); powerCut {
+				options.FS, options.BootID = fsys.cutPower(random), "3"
+			}
+			l := testManager(t, "", func(o *ManagerOptions) { *o = options }).Get(testPartition)
+			if l == nil {
+				t.Fatalf("%s: the log is offline", label)
+			}
+			check(label, l)
+		}
+	}
 }
 
 func TestWideSegmentIsSplitDespiteCrashes(t *testing.T) {
 	for _, indexed := range []bool{false, true} {
-		first := wideLog(t, indexed, nil)
-		for _, powerCut := range []bool{false, true} {
-			for change, died := 1, true; died && !t.Failed(); change++ {
-				label := fmt.Sprintf("indexed %v, power cut %v, change and seed %d", indexed, powerCut, change)
-				random := rand.New(rand.NewPCG(1, uint64(change)))
-				fsys := first.cutPower(random)
-				options := ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: fsys, BootID: "2", NoBackground: true, RecoveryThreads: 1}
-				fsys.dieAfter(change)
-				if m, err := OpenManager(t.Context(), options); err == nil {
-					kill(m)
-				}
-				if died = fsys.revive(); powerCut {
-					options.FS, options.BootID = fsys.cutPower(random), "3"
-				}
-				l := testManager(t, "", func(o *ManagerOptions) { *o = options }).Get(testPartition)
-				if l == nil {
-					t.Fatalf("%s: the log is offline", label)
-				}
-				if got := baseOffsets(t, l); !slices.Equal(got, wideOffsets) || l.SegmentCount() != 4 {
-					t.Fatalf("%s: %d segments with batches at %v", label, l.SegmentCount(), got)
-				}
-				wantAborted(t, label, l, wideTxns)
-				if all, err := l.AbortedTxnsIn(0, l.LogEndOffset()); err != nil || len(all) != 3 {
-					t.Errorf("%s: aborted transactions %v, %v", label, all, err)
-				}
+		interruptSplit(t, wideLog(t, indexed, nil), func(label string, l *Log) {
+			label = fmt.Sprintf("indexed %v, %s", indexed, label)
+			if got := baseOffsets(t, l); !slices.Equal(got, wideOffsets) || l.SegmentCount() != 4 {
+				t.Fatalf("%s: %d segments with batches at %v", label, l.SegmentCount(), got)
 			}
-		}
+			wantAborted(t, label, l, wideTxns)
+			if all, err := l.AbortedTxnsIn(0, l.LogEndOffset()); err != nil || len(all) != 3 {
+				t.Errorf("%s: aborted transactions %v, %v", label, all, err)
+			}
+		})
 	}
+}
+
+// If no gap is as wide as 2^31, the second part begins at an offset that still fits into the first.
+func TestWideSegmentWithSmallGapsIsSplitDespiteCrashes(t *testing.T) {
+	offsets := []int64{0, 1 << 30, 1<<31 + 5, 5 * farOffset}
+	fsys := newFaultyFS()
+	m := testManager(t, "/d", func(o *ManagerOptions) { o.FS = fsys })
+	l := testLog(t, m, nil)
+	for _, offset := range offsets {
+		appendAt(t, l, offset, 1)
+	}
+	mustClose(t, m)
+	mergeSegments(t, fsys, *l.segments.Load(), true, nil)
+	interruptSplit(t, fsys, func(label string, l *Log) {
+		if got := baseOffsets(t, l); !slices.Equal(got, offsets) || l.SegmentCount() != 3 {
+			t.Fatalf("%s: %d segments with batches at %v", label, l.SegmentCount(), got)
+		}
+	})
 }
 
 // Recovery cuts a damaged segment. Without recovery it stays as it is, and so do the segments after it.
