@@ -114,6 +114,13 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 		return nil, err
 	}
 	l.setSegmentsLocked(append(slices.Clip(segments), s))
+	// After a truncation into a batch the segment can begin below the recovery point. A later process would then take its
+	// name for synced.
+	if base < l.logEndOffset.Load() {
+		if err := l.fs().SyncDir(l.Dir()); err != nil {
+			return nil, err
+		}
+	}
 
 	// Take a snapshot at the base of each segment, so that recovery never needs to replay older segments.
 	producers.SetEndOffset(base)

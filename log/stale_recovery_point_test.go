@@ -66,3 +66,33 @@ func TestCheckpointHasNoRecoveryPointAboveTheLog(t *testing.T) {
 		}
 	}
 }
+
+// A segment that follows a truncation into a batch begins below the recovery point, although it is new.
+func TestSegmentBelowRecoveryPointOutlastsKillAndPowerCut(t *testing.T) {
+	open := func(fsys *faultyFS, boot string) (*Manager, *Log) {
+		m := testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.BootID = fsys, boot })
+		return m, testLog(t, m, nil)
+	}
+	fsys := newFaultyFS()
+	m, l := open(fsys, "1")
+	for range 2 {
+		mustAppend(t, l, testBatch(t, 10, 100, 1))
+	}
+	_, err := truncateTo(l, 15)
+	if err = errors.Join(err, l.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	m.RunCheckpoint()
+	l.SetConfig(configWith(func(c *Config) { c.SegmentSize = 500 }))
+	mustAppend(t, l, testBatch(t, 1, 100, 1))
+	for range 2 {
+		m.RunIdleClose() // writes the index files
+	}
+	kill(m)
+	m, l = open(fsys, "1")
+	appendDurably(t, l)
+	kill(m)
+	if _, l = open(fsys.cutPower(rand.New(rand.NewPCG(1, 1))), "2"); l.LogEndOffset() != 17 {
+		t.Errorf("17 offsets were durable, and the log ends at %d", l.LogEndOffset())
+	}
+}
