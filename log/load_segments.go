@@ -30,17 +30,8 @@ func (r *logLoad) recoverSegments() (int64, error) {
 			if !last {
 				continue
 			}
-			next, err := l.endOfSegment(s)
-			var corrupt *CorruptBatchError
-			if err == nil {
-				return next, nil
-			}
-			if !errors.As(err, &corrupt) {
-				return 0, err
-			}
-			l.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
-			if whole, err := r.endsAsItWasLeft(s); whole || err != nil {
-				return r.recoveryPoint, err
+			if next, sound, err := r.endAfterCleanStop(s); sound || err != nil {
+				return next, err
 			}
 		}
 		limit := int64(1<<63 - 1)
@@ -74,6 +65,26 @@ func (r *logLoad) recoverSegments() (int64, error) {
 		}
 	}
 	return end, nil
+}
+
+// endAfterCleanStop returns the end of the last segment after a clean shutdown. If sound is false, the segment must be
+// recovered. No checksum covers the base offset of a batch, so the end is compared with the recovery point, which a clean
+// shutdown leaves at the log end offset. The two also differ after a truncation into a batch, and if the files were
+// replaced by hand. Recovery cuts nothing then.
+func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err error) {
+	end, err = r.log.endOfSegment(s)
+	switch {
+	case end == r.recoveryPoint && end > s.baseOffset:
+		return end, true, nil // also if the offsets of an earlier batch are damaged: recovery would cut the sound ones off
+	case err == nil:
+		// A recovery point that another program has written, or that is missing, may be below the end.
+		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.fits(end-1), nil
+	case !errors.As(err, new(*CorruptBatchError)):
+		return 0, false, err
+	}
+	r.log.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
+	sound, err = r.endsAsItWasLeft(s)
+	return r.recoveryPoint, sound, err
 }
 
 // isLost reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
@@ -170,6 +181,16 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 		rec.trustedPos = s.size.Load()
 	case s.baseOffset == r.note.base && r.note.size <= s.size.Load():
 		rec.trustedPos = r.note.size
+	}
+	if r.note != nil {
+		rec.notedEpochs.set(r.note.epochs)
+	}
+	if s == r.segments.active() { // compaction may have replaced the other segments
+		if r.clean && r.gapsBelow >= 0 {
+			rec.knownEnd, rec.knownSize = r.recoveryPoint, s.size.Load()
+		} else if r.note != nil && s.baseOffset == r.note.base {
+			rec.knownEnd, rec.knownSize = r.note.logEndOffset, r.note.size
+		}
 	}
 	next, cut, err = rec.run(r.epochs)
 	r.overlapped = rec.overlapped

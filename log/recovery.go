@@ -19,6 +19,11 @@ type segmentRecovery struct {
 	trustedOffset int64 // the recovery point
 	trustedPos    int64 // file position from the progress note
 
+	// The log ended at the offset knownEnd when the segment had knownSize bytes. knownSize is 0 if nothing is known.
+	knownEnd, knownSize int64
+	// notedEpochs are the leader epochs of the progress note. They are right for the batches below trustedPos.
+	notedEpochs LeaderEpochCache
+
 	// The base offset of the next segment, or the largest offset if there is none. Batches of this segment at or above
 	// it had been cut off before the next segment was begun, and must not come back.
 	limit      int64
@@ -67,7 +72,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	}
 	end, nextOffset, err := r.scan(o, x, epochs, from, size)
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
-		// The index pointed to a position where no batch starts. Discard the indexes and scan the whole segment.
+		// The index and the batch that it points to disagree. Discard the indexes and scan the whole segment.
 		if err = errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err == nil {
 			r.forgetTimestamps(x)
 			end, nextOffset, err = r.scan(o, x, epochs, 0, size)
@@ -163,8 +168,11 @@ func rewriteIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, err
 	return x, x.reload(f, count)
 }
 
-// errUnsoundIndex says that an index entry points to where no batch begins.
+// errUnsoundIndex says that an index entry points to where no batch begins, or to a batch with other offsets.
 var errUnsoundIndex = errors.New("index entry points to no batch")
+
+// errBatchOffsets says that the offsets of a batch do not fit its place in the segment.
+var errBatchOffsets = errors.New("the batch has impossible offsets")
 
 // scan reads batches from the file position from until it reaches an invalid batch or the end of the segment.
 func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderEpochCache, from, size int64) (end, nextOffset int64, err error) {
@@ -173,7 +181,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 	defer l.manager.longScanners.Put(scan)
 	interval := l.config.Load().IndexInterval
 	scan.reset(o.file.f, o.path, from, size)
-	lastIndexed, lastOffset := from, s.baseOffset-1
+	lastIndexed := from
 	end, nextOffset = from, s.baseOffset
 	for {
 		ok, err := scan.scan()
@@ -181,8 +189,15 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			return end, nextOffset, nil
 		}
 		h := scan.header
+		if err == nil && from > 0 && h.pos == from {
+			// The batch before this one was not read, so only the index can confirm the offsets.
+			if e, _ := x.offsets.last(); s.baseOffset+e.key != h.lastOffset {
+				return 0, 0, errUnsoundIndex
+			}
+			nextOffset = max(nextOffset, h.baseOffset)
+		}
 		if err == nil {
-			err = r.check(o, scan, lastOffset)
+			err = r.check(o, scan, nextOffset)
 		}
 		var corrupt *CorruptBatchError
 		if errors.As(err, &corrupt) {
@@ -206,38 +221,98 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			lastIndexed = h.pos
 		}
 		r.markers = r.markers || h.magic >= 2 && scan.batch.IsControl()
-		epochs.found(h.epoch, h.baseOffset)
-		lastOffset, end, nextOffset = h.lastOffset, h.end(), h.lastOffset+1
+		epochs.found(r.epochOf(&h), h.baseOffset)
+		end, nextOffset = h.end(), h.lastOffset+1
 	}
 }
 
-// check returns a [CorruptBatchError] if a batch is damaged or its offsets are impossible.
-func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, lastOffset int64) error {
+// epochOf returns the leader epoch of a batch. The progress note overrules the header, because only the note's epoch is
+// covered by a checksum.
+func (r *segmentRecovery) epochOf(h *batchHeader) int32 {
+	if noted := r.notedEpochs.EpochForOffset(h.baseOffset); noted >= 0 && h.epoch >= 0 && h.end() <= r.trustedPos {
+		return noted
+	}
+	return h.epoch
+}
+
+// check returns a [CorruptBatchError] if a batch is damaged or its offsets are impossible. next is the offset after the
+// batch before it.
+func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) error {
 	h := &scan.header
-	unsound := func(err error) error { return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err} }
 	switch {
-	case h.lastOffset <= lastOffset || h.baseOffset < r.segment.baseOffset && h.magic >= 2:
-		return unsound(fmt.Errorf("%w: offset %d after %d", protocol.ErrBatchLength, h.lastOffset, lastOffset))
+	case h.baseOffset < next:
+		return offsetsError(o.path, h, "the lowest possible is", next)
 	case !r.segment.fits(h.lastOffset):
-		return unsound(fmt.Errorf("%w: offset %d in a segment that begins at %d", protocol.ErrBatchLength, h.lastOffset, r.segment.baseOffset))
+		return offsetsError(o.path, h, "the segment begins at", r.segment.baseOffset)
 	case h.lastOffset >= r.limit:
 		r.overlapped = true
-		return unsound(fmt.Errorf("%w: offset %d, but the next segment begins at %d", protocol.ErrBatchLength, h.lastOffset, r.limit))
-	case h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset:
-		return nil
+		return offsetsError(o.path, h, "the next segment begins at", r.limit)
 	}
-	scan.whole = true // all following batches need their checksum verified too
-	b, err := scan.bytes(&r.buf)
-	if err != nil {
-		return err
+	trusted := h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset
+	if !trusted {
+		scan.whole = true // all following batches need their checksum verified too
+		b, err := r.verify(scan)
+		if err == nil && r.rewrite {
+			_, err = o.file.f.WriteAt(b, h.pos)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if err := protocol.CheckCRC(b); err != nil {
-		return unsound(err)
-	}
-	if r.rewrite {
-		_, err = o.file.f.WriteAt(b, h.pos)
+	doubted, err := r.checkFollowing(scan, next)
+	if doubted && trusted {
+		_, err = r.verify(scan)
 	}
 	return err
+}
+
+// checkFollowing compares a batch with what follows it, because its checksum does not cover the base offset, and a
+// trusted batch can have a damaged length too. doubted says that the length may be wrong.
+//
+// A gap before the batch is no damage: compaction leaves gaps, and the header of a compressed legacy message has only
+// its last offset. The offsets are too high only if what follows says that they belong into that gap.
+func (r *segmentRecovery) checkFollowing(scan *batchScanner, next int64) (doubted bool, err error) {
+	h := &scan.header
+	endWithoutGap := next + (h.lastOffset - h.baseOffset + 1)
+	if h.end() == r.knownSize {
+		if endWithoutGap <= r.knownEnd && r.knownEnd <= h.lastOffset {
+			return false, offsetsError(scan.path, h, "the log ended at", r.knownEnd)
+		}
+		return h.lastOffset+1 != r.knownEnd, nil
+	}
+	if h.end() == scan.end {
+		return false, nil
+	}
+	b, err := scan.peek(h.end())
+	if err != nil {
+		return false, err
+	}
+	following, err := parseBatchHeader(b, h.end())
+	if err != nil || following.end() > scan.end {
+		return true, nil
+	}
+	if h.baseOffset > next && following.baseOffset == endWithoutGap {
+		return false, offsetsError(scan.path, h, "the next batch begins at", following.baseOffset)
+	}
+	return following.baseOffset <= h.lastOffset, nil
+}
+
+// verify reads the scanner's current batch and verifies its checksum.
+func (r *segmentRecovery) verify(scan *batchScanner) ([]byte, error) {
+	b, err := scan.bytes(&r.buf)
+	if err != nil {
+		return nil, err
+	}
+	if err := protocol.CheckCRC(b); err != nil {
+		return nil, &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: err}
+	}
+	return b, nil
+}
+
+// offsetsError returns the error for a batch whose offsets contradict another offset, which but describes.
+func offsetsError(path string, h *batchHeader, but string, offset int64) error {
+	err := fmt.Errorf("%w: %d to %d, but %s %d", errBatchOffsets, h.baseOffset, h.lastOffset, but, offset)
+	return &CorruptBatchError{Path: path, Pos: h.pos, Err: err}
 }
 
 // epochsInBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
@@ -277,7 +352,8 @@ func (l *Log) epochsInSegment(s *segment, epochs *LeaderEpochCache) error {
 }
 
 // endOfSegment returns the offset after the last batch of a segment that was closed cleanly, with the help of its
-// index. A [CorruptBatchError] means that the segment is damaged.
+// index. A [CorruptBatchError] means that the segment is damaged. With errBatchOffsets the offset is returned too: it is
+// right if the damage is in an earlier batch.
 func (l *Log) endOfSegment(s *segment) (int64, error) {
 	size := s.size.Load()
 	if size == 0 {
@@ -295,21 +371,21 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 	scan := l.manager.scanner()
 	defer l.manager.scanners.Put(scan)
 	scan.reset(o.file.f, o.path, int64(e.value), size)
-	next, lastPos := s.baseOffset, int64(-1)
+	next := s.baseOffset
+	var disorder error
 	for {
 		ok, err := scan.scan()
 		if err != nil {
 			return 0, err
 		}
 		if !ok {
-			break
+			return next, disorder
 		}
-		next, lastPos = scan.header.lastOffset+1, scan.header.pos
+		if scan.header.baseOffset < next && disorder == nil {
+			disorder = offsetsError(o.path, &scan.header, "the lowest possible is", next)
+		}
+		next = scan.header.lastOffset + 1
 	}
-	if lastPos >= 0 && next <= s.baseOffset { // as the log's end, this would hide the segments before this one
-		return 0, &CorruptBatchError{Path: o.path, Pos: lastPos, Err: fmt.Errorf("%w: offset %d in a segment that begins at %d", protocol.ErrBatchLength, next-1, s.baseOffset)}
-	}
-	return next, nil
 }
 
 // replayProducers applies the batches between two offsets to the producers' state, as when they were appended. It also
