@@ -47,7 +47,7 @@ func (a *StandardAuthorizer) whyNot(b *Binding, q *Action) string {
 	h, ok := parseHost(b.Host)
 	switch {
 	case !ok:
-		return "its host " + b.Host + " is neither an address nor a network, and matches nobody"
+		return "its host " + b.Host + " is neither an IP address nor a network, so it matches no client"
 	case !h.matches(q.Host.Unmap()):
 		return "it is for host " + b.Host
 	case (b.Operation.exact()|b.Operation.impliedBy(b.Permission))&(1<<q.Operation) != 0:

@@ -48,10 +48,10 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 		}
 		s.lintShape(b, add)
 		if other := s.shadow(b); other != nil {
-			add(Shadowed, other, "another ACL already decides all that this one could")
+			add(Shadowed, other, "another ACL already decides every request that this one matches")
 		}
 		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !s.deniesDescribe(b) {
-			add(HalfDeny, nil, "denies "+b.Operation.Name()+" but not Describe: names and offsets can still be seen where something else allows it")
+			add(HalfDeny, nil, "denies "+b.Operation.Name()+" but not Describe: names and offsets stay visible if Describe is otherwise allowed")
 		}
 		if b.ResourceType == TopicResource && b.Permission == Allow && b.Operation == Read && !groupReaders[b.Principal] && !groupReaders[WildcardPrincipal] {
 			add(Incomplete, nil, "may read the topic, but no group: a consumer that joins a group or commits offsets is refused")
@@ -67,27 +67,27 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 // lintShape finds the faults that one ACL has regardless of the others.
 func (s *Snapshot) lintShape(b *Binding, add func(kind string, other *Binding, text string)) {
 	if h, ok := parseHost(b.Host); !ok {
-		add(Inert, nil, "its host is neither an address nor a network: names match nobody")
+		add(Inert, nil, "its host is neither an IP address nor a network: host names never match")
 	} else if h.address.Is6() && HostText(h.address) != b.Host {
-		add(Inert, nil, "Apache matches the address only when it is written "+HostText(h.address)+"; here every spelling does")
+		add(Inert, nil, "Apache Kafka matches this address only if it is written as "+HostText(h.address)+"; Barnabas accepts any notation")
 	}
 	who, ok := parsePrincipal(b.Principal)
 	switch {
 	case !ok || who.Name == "" || who.Type == "":
-		add(Inert, nil, "its principal is none that a connection can have")
+		add(Inert, nil, "its principal is not of the form Type:name, so it matches no client")
 	case who.Name == Wildcard && who.Type != "User":
-		add(Inert, nil, "only User:* is everybody")
+		add(Inert, nil, "only User:* matches all principals")
 	case strings.HasSuffix(who.Name, "*") && who != everybody:
-		add(Inert, nil, "a * at the end of a principal is a character like others")
+		add(Inert, nil, "a * at the end of a principal is not a wildcard")
 	}
 	if b.PatternType == Literal && strings.HasSuffix(b.ResourceName, "*") && b.ResourceName != Wildcard && b.ResourceType != UserResource {
-		add(Inert, nil, "a * at the end of a literal name is a character like others: a prefixed ACL is meant?")
+		add(Inert, nil, "a * at the end of a literal name is not a wildcard: did you mean a prefixed ACL?")
 	}
 	if b.PatternType == Prefixed && b.ResourceName == Wildcard {
-		add(Inert, nil, "a prefixed * covers only names that begin with a star: a literal * is meant?")
+		add(Inert, nil, "a prefixed * covers only names that begin with a star: did you mean a literal *?")
 	}
 	if b.Operation != All && !slices.Contains(b.ResourceType.Operations(), b.Operation) && b.Operation.implied() == 0 {
-		add(Misfit, nil, b.Operation.Name()+" means nothing on a "+b.ResourceType.Name())
+		add(Misfit, nil, b.Operation.Name()+" has no effect on a "+b.ResourceType.Name())
 	}
 	if b.Permission != Allow {
 		return
@@ -95,9 +95,9 @@ func (s *Snapshot) lintShape(b *Binding, add func(kind string, other *Binding, t
 	everything := b.PatternType == Literal && b.ResourceName == Wildcard
 	switch {
 	case who == everybody && b.Operation != Describe && b.Operation != DescribeConfigs:
-		add(TooWide, nil, "allows "+b.Operation.Name()+" to everybody, anonymous connections included")
+		add(TooWide, nil, "allows "+b.Operation.Name()+" to all principals, including anonymous connections")
 	case b.ResourceType == ClusterResource && (b.Operation == All || b.Operation == ClusterAction || b.Operation == Alter):
-		add(TooWide, nil, b.Operation.Name()+" on the cluster is as much as being a broker or an administrator")
+		add(TooWide, nil, b.Operation.Name()+" on the cluster gives the rights of a broker or an administrator")
 	case everything && (b.Operation == All || b.Operation == Write || b.Operation == Delete || b.Operation == Alter || b.Operation == AlterConfigs):
 		add(TooWide, nil, "allows "+b.Operation.Name()+" on every "+b.ResourceType.Name()+", internal ones included")
 	case b.PatternType == Prefixed && len(b.ResourceName) < 2:

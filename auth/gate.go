@@ -157,7 +157,7 @@ func (g *Gate) MaxFrameBytes() int {
 // BadFrameSize returns the verdict for a frame whose size is negative or above MaxFrameBytes. A size of 0 is valid before
 // the gate opens, because GSSAPI uses an empty token.
 func (g *Gate) BadFrameSize(size int) Verdict {
-	return g.close(CloseDelayed, fmt.Errorf("frame of %d bytes before authentication", size))
+	return g.close(CloseDelayed, fmt.Errorf("invalid frame size of %d bytes before authentication", size))
 }
 
 // Frame decides what the caller has to do with the next frame, which comes without the four
@@ -171,7 +171,7 @@ func (g *Gate) Frame(frame []byte) Verdict {
 	case expectWrongToken:
 		return g.close(CloseDelayed, errors.New("re-authentication with another mechanism"))
 	case gateClosed:
-		return Verdict{Do: CloseNow, Err: errors.New("frame after the end of the connection")}
+		return Verdict{Do: CloseNow, Err: errors.New("frame received after the connection was closed")}
 	}
 	return g.first(frame)
 }
@@ -235,7 +235,7 @@ func (g *Gate) first(frame []byte) Verdict {
 func (g *Gate) rawGSSAPI(frame []byte, err error) Verdict {
 	m := g.options.mechanism([]byte(MechanismGSSAPI))
 	if m == nil {
-		return g.close(CloseDelayed, fmt.Errorf("the first frame is no request and GSSAPI is not enabled: %w", err))
+		return g.close(CloseDelayed, fmt.Errorf("the first frame is not a Kafka request and GSSAPI is not enabled: %w", err))
 	}
 	g.begin(m, false)
 	return g.token(frame)
@@ -341,10 +341,10 @@ func (g *Gate) token(frame []byte) Verdict {
 // connection may change to the new identity.
 func (g *Gate) step(token []byte) (Step, error) {
 	if g.rounds++; g.rounds > maxRounds {
-		return Step{}, &Failure{Reason: fmt.Errorf("more than %d tokens", maxRounds)}
+		return Step{}, &Failure{Reason: fmt.Errorf("the SASL exchange has more than %d tokens", maxRounds)}
 	}
 	if len(token) > g.mechanism.MaxTokenBytes() {
-		return Step{}, &Failure{Reason: fmt.Errorf("token of %d bytes", len(token))}
+		return Step{}, &Failure{Reason: fmt.Errorf("the SASL token is too large: %d bytes", len(token))}
 	}
 	step, err := g.exchange.Step(token)
 	if err != nil || step.Done == nil || g.identity == nil {

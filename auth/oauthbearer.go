@@ -75,7 +75,7 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 		return e.refuse(err), nil
 	}
 	if token.Principal == "" || token.ExpiresAt.IsZero() {
-		return e.refuse(errors.New("the token has no principal or no end")), nil
+		return e.refuse(errors.New("the token has no principal or no expiry time")), nil
 	}
 	if first.authzid != "" && first.authzid != token.Principal {
 		return Step{}, &Failure{
@@ -117,14 +117,14 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 	}
 	header, rest, ok := strings.Cut(string(message), "\x01")
 	if !ok {
-		return fail("there is no 0x01")
+		return fail("the 0x01 separator is missing")
 	}
 	header, ok = strings.CutPrefix(header, "n,")
 	if !ok {
 		return fail("it does not begin with n, for no channel binding")
 	}
 	if header, ok = strings.CutSuffix(header, ","); !ok {
-		return fail("the header has no end")
+		return fail("the header is not terminated")
 	}
 	if header != "" {
 		name, ok := strings.CutPrefix(header, "a=")
@@ -147,18 +147,18 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 		}
 		if key == "auth" {
 			if found {
-				return fail("there is auth twice")
+				return fail("the auth key appears twice")
 			}
 			auth, found = value, true
 			continue
 		}
 		if extensions[key] {
-			return fail("an extension is there twice")
+			return fail("an extension appears twice")
 		}
 		extensions[key] = true
 	}
 	if !found {
-		return fail("there is no auth")
+		return fail("the auth key is missing")
 	}
 	scheme, token, _ := strings.Cut(auth, " ")
 	if !strings.EqualFold(scheme, "bearer") {
@@ -166,7 +166,7 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 	}
 	f.token = strings.TrimLeft(token, " ")
 	if !bearerTokenText(f.token) {
-		return fail("there is no token behind Bearer")
+		return fail("no token follows Bearer")
 	}
 	return f, nil
 }

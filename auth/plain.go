@@ -119,10 +119,10 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	case err != nil:
 		return Step{}, &Failure{Reason: err, Retriable: true}
 	case !fits:
-		return Step{}, plainRefused(fmt.Errorf("user %.128q and password do not fit", user))
+		return Step{}, plainRefused(fmt.Errorf("unknown user %.128q or wrong password", user))
 	case len(authzid) > 0 && string(authzid) != user:
 		// This comes after the password check, so that a client without the password learns nothing from it.
-		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q asked to be %.128q", user, authzid)}
+		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", user, authzid)}
 	}
 	return Step{Token: []byte{}, Done: &Identity{Principal: User(user), Mechanism: MechanismPlain}}, nil
 }

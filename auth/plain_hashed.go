@@ -28,7 +28,7 @@ const (
 	hashedMaxWaiting = 100
 )
 
-var errTooManyHashes = errors.New("too many logins from this address wait for the hash of a password")
+var errTooManyHashes = errors.New("too many logins from this address are waiting for password hashing")
 
 // NewHashing returns a limiter for several user tables to share, so that together they use at most a quarter of the
 // processors to hash the passwords of unauthenticated clients.
@@ -52,7 +52,7 @@ var passwordHashes = map[string]func() hash.Hash{"{pbkdf2-sha256}": sha256.New, 
 // in the option user_<name> of a PlainLoginModule.
 func HashPlainPassword(password string, iterations int) (string, error) {
 	if iterations < hashedMinIterations || iterations > hashedMaxIterations {
-		return "", fmt.Errorf("iterations are from %d to %d", hashedMinIterations, hashedMaxIterations)
+		return "", fmt.Errorf("iterations must be between %d and %d", hashedMinIterations, hashedMaxIterations)
 	}
 	salt := make([]byte, hashedSaltBytes)
 	rand.Read(salt)
@@ -96,11 +96,11 @@ func ParsePlainUsers(options map[string]string, hashing *Turns) (*PlainUsers, er
 func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword, error) {
 	parts := strings.Split(text, "$")
 	if len(parts) != 3 {
-		return nil, errors.New("<iterations>$<salt>$<hash> does not follow")
+		return nil, errors.New("expected <iterations>$<salt>$<hash> after the prefix")
 	}
 	iterations, err := strconv.Atoi(parts[0])
 	if err != nil || iterations < hashedMinIterations || iterations > hashedMaxIterations {
-		return nil, fmt.Errorf("iterations are from %d to %d", hashedMinIterations, hashedMaxIterations)
+		return nil, fmt.Errorf("iterations must be between %d and %d", hashedMinIterations, hashedMaxIterations)
 	}
 	h := &hashedPassword{newHash: newHash, iterations: iterations}
 	var err2 error

@@ -162,7 +162,7 @@ func (e *scramExchange) first(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: err}
 	}
 	if first.authzid != "" && first.authzid != first.user {
-		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q asked to be %.128q", first.user, first.authzid)}
+		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", first.user, first.authzid)}
 	}
 	e.lookUp(first)
 	ours := make([]byte, scramNonceBytes)
@@ -261,10 +261,10 @@ func (e *scramExchange) final(token []byte) (Step, error) {
 	// Some clients send the plain header "n,," here although their first message had an authorization id. That is safe to
 	// accept: the id has already been checked, and these clients use no channel binding.
 	if c := string(final.channelBinding); c != "n,," && c != e.gs2Header {
-		return Step{}, &Failure{Reason: errors.New("the channel binding is not the header that was sent")}
+		return Step{}, &Failure{Reason: errors.New("the channel binding does not match the header of the first message")}
 	}
 	if len(final.proof) != h.Size() {
-		return Step{}, &Failure{Reason: fmt.Errorf("a proof of %d bytes", len(final.proof))}
+		return Step{}, &Failure{Reason: fmt.Errorf("the proof has the wrong size: %d bytes", len(final.proof))}
 	}
 	e.authMessage = append(e.authMessage, final.withoutProof...)
 	// This is the client's signature. The XOR below turns it into the client key.
@@ -277,7 +277,7 @@ func (e *scramExchange) final(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: e.known}
 	}
 	if !matches {
-		return Step{}, &Failure{Reason: fmt.Errorf("the proof does not fit the credential of %v", e.identity.Principal)}
+		return Step{}, &Failure{Reason: fmt.Errorf("the proof does not match the credential of %v", e.identity.Principal)}
 	}
 	done := e.identity
 	return Step{Token: []byte("v=" + base64.StdEncoding.EncodeToString(signature)), Done: &done}, nil
@@ -321,14 +321,14 @@ func parseScramFirst(token []byte) (scramFirst, error) {
 	}
 	authzid, bare, ok := strings.Cut(rest, ",")
 	if !ok {
-		return fail("the header has no end")
+		return fail("the header is not terminated")
 	}
 	f.gs2Header = "n," + authzid + ","
 	f.bare = token[len(f.gs2Header):]
 	if authzid != "" {
 		name, ok := strings.CutPrefix(authzid, "a=")
 		if !ok {
-			return fail("the header holds something else than a=")
+			return fail("the authorization id in the header does not begin with a=")
 		}
 		if f.authzid, ok = unescapeSaslName(name); !ok {
 			return fail("the authorization id is malformed")
@@ -340,13 +340,13 @@ func parseScramFirst(token []byte) (scramFirst, error) {
 	}
 	name, ok := strings.CutPrefix(fields[0], "n=")
 	if !ok {
-		return fail("there is no n= behind the header")
+		return fail("n= is missing after the header")
 	}
 	if f.user, ok = unescapeSaslName(name); !ok {
 		return fail("the user name is malformed")
 	}
 	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !printable(f.nonce) {
-		return fail("there is no good r= behind the user")
+		return fail("r= after the user name is missing or invalid")
 	}
 	for _, field := range fields[2:] {
 		name, value, ok := strings.Cut(field, "=")
@@ -396,7 +396,7 @@ func parseScramFinal(token []byte) (scramFinal, error) {
 		return fail("the channel binding is not base64")
 	}
 	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !printable(f.nonce) {
-		return fail("there is no good r= behind the channel binding")
+		return fail("r= after the channel binding is missing or invalid")
 	}
 	for _, field := range fields[2:] {
 		if name, value, ok := strings.Cut(field, "="); !ok || !letters(name) || value == "" {

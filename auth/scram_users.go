@@ -59,7 +59,7 @@ func ParseScramUsers(text string) ([]ScramUser, error) {
 func parseScramUser(entry string) (ScramUser, error) {
 	mechanism, body, ok := strings.Cut(entry, "=")
 	if !ok {
-		return ScramUser{}, errors.New("there is no mechanism and = in front")
+		return ScramUser{}, errors.New("the entry does not begin with MECHANISM=")
 	}
 	var u ScramUser
 	switch mechanism {
@@ -77,7 +77,7 @@ func parseScramUser(entry string) (ScramUser, error) {
 	for _, part := range splitOutsideQuotes(body[1:len(body)-1], ',') {
 		name, value, ok := strings.Cut(part, "=")
 		if _, twice := values[name]; !ok || twice {
-			return ScramUser{}, errors.New("a part between commas is not name=value, or is there twice")
+			return ScramUser{}, errors.New("a comma-separated field is not name=value, or appears twice")
 		}
 		if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
 			value = value[1 : len(value)-1]
@@ -98,7 +98,7 @@ func parseScramUser(entry string) (ScramUser, error) {
 	case u.Name == "":
 		return ScramUser{}, errors.New("there is no name")
 	case len(values) > 0:
-		return ScramUser{}, fmt.Errorf("user %q: parts are name, password, iterations, salt and saltedpassword, and there is another", u.Name)
+		return ScramUser{}, fmt.Errorf("user %q: unknown field; the fields are name, password, iterations, salt and saltedpassword", u.Name)
 	case hasPassword == hasSalted || hasPassword && password == "":
 		return ScramUser{}, fmt.Errorf("user %q needs one of password and saltedpassword", u.Name)
 	case hasSalted && !hasSalt:
@@ -108,7 +108,7 @@ func parseScramUser(entry string) (ScramUser, error) {
 	if hasIterations {
 		n, err := strconv.ParseInt(iterations, 10, 32)
 		if err != nil || n < scramMinIterations || n > scramMaxIterations {
-			return ScramUser{}, fmt.Errorf("user %q: iterations are from %d to %d", u.Name, scramMinIterations, scramMaxIterations)
+			return ScramUser{}, fmt.Errorf("user %q: iterations must be between %d and %d", u.Name, scramMinIterations, scramMaxIterations)
 		}
 		u.Iterations = int32(n)
 	}

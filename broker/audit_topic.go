@@ -96,7 +96,7 @@ func (s *auditTopic) Write(line []byte, done func(error)) {
 	size := int64(len(line))
 	if s.waiting.Add(size) > auditMaxWaiting {
 		s.waiting.Add(-size)
-		done(fmt.Errorf("too many lines wait for the broker that leads %s", s.topic))
+		done(fmt.Errorf("too many audit events are queued for the leader of %s", s.topic))
 		return
 	}
 	l.value = bytes.Clone(line)

@@ -602,6 +602,6 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.telemetry.Close()
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("some work did not end: %w", ctx.Err())
+		return fmt.Errorf("some background tasks did not finish: %w", ctx.Err())
 	}
 }

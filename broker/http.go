@@ -108,7 +108,7 @@ func forMonitoring(pages http.Handler) http.Handler {
 			return
 		}
 		if !httpapi.CallerOf(r).May(acl.Describe, acl.Cluster()) {
-			httpapi.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the right Describe on the cluster")
+			httpapi.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")

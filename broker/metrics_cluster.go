@@ -78,11 +78,11 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge(controller+"offlinepartitionscount", "Partitions of the cluster without a leader.", leaderless)
 	w.Gauge(controller+"preferredreplicaimbalancecount", "Partitions of the cluster that are not led by their preferred replica.", imbalanced)
 	w.Gauge(controller+"activebrokercount", "Brokers that serve.", active)
-	w.Gauge(controller+"fencedbrokercount", "Brokers that are registered and do not serve.", fenced)
-	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Leaders of the cluster elected that were not in sync: records were lost. Every node counts them.", m.uncleanElections.Load())
-	w.Counter("barnabas_controller_leader_elections_total", "Partitions of the cluster that got another leader. Every node counts them.", m.elections.Load())
+	w.Gauge(controller+"fencedbrokercount", "Brokers that are registered but fenced.", fenced)
+	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean leader elections in the cluster: the new leader was not in sync, so records were lost. Every node counts them.", m.uncleanElections.Load())
+	w.Counter("barnabas_controller_leader_elections_total", "Partition leader changes in the cluster. Every node counts them.", m.elections.Load())
 	w.Gauge("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being reassigned.", moving)
-	w.Gauge("barnabas_metadata_version", "Version of the metadata image in force; it grows with each change.", image.Version())
+	w.Gauge("barnabas_metadata_version", "Version of the current metadata image; it grows with each change.", image.Version())
 	store, ok := m.store.(metadata.QuorumStore)
 	if !ok {
 		return
@@ -97,6 +97,6 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge("kafka_server_raft_metrics_current_leader", "Node that leads the metadata quorum; -1 if this node knows none.", int64(q.LeaderID))
 	w.Gauge("kafka_server_raft_metrics_current_epoch", "Epoch of the metadata quorum; it grows with each election there.", int64(q.LeaderEpoch))
 	w.Gauge("kafka_server_raft_metrics_high_watermark", "First entry of the metadata log that is not known to be committed.", q.HighWatermark)
-	w.Gauge("kafka_server_raft_metrics_log_end_offset", "Entry that the metadata log here will get next.", end)
+	w.Gauge("kafka_server_raft_metrics_log_end_offset", "Index of the next entry in this node's metadata log.", end)
 	w.Gauge("kafka_server_raft_metrics_number_of_voters", "Nodes that vote in the metadata quorum.", int64(len(q.Voters)))
 }

@@ -70,21 +70,21 @@ func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.BytesOut })
 	w.Counter("kafka_server_brokertopicmetrics_replicationbytesout_total", "Bytes of records sent to followers.", m.ReplicationBytesOut.Load())
 	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records refused because a batch was larger than max.message.bytes.", m.BytesRejected.Load())
-	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total", "Partitions of Produce requests that had records for a log here.", m.Produces.Load())
+	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total", "Produce requests, counted once for each partition that had records for a log on this broker.", m.Produces.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Produces })
-	w.Counter("kafka_server_brokertopicmetrics_totalfetchrequests_total", "Partitions that Fetch requests looked at; one that waits for records looks again.", m.Fetches.Load())
+	w.Counter("kafka_server_brokertopicmetrics_totalfetchrequests_total", "Fetch requests, counted once for each partition read; a request that waits for records reads its partitions again.", m.Fetches.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Fetches })
-	w.Counter("kafka_server_brokertopicmetrics_failedproducerequests_total", "Of those, the ones that failed. Like Kafka's it leaves out what clients repair: unknown topics, other leaders, failed disks, corrupt and too large batches.", m.FailedProduce.Load())
+	w.Counter("kafka_server_brokertopicmetrics_failedproducerequests_total", "Produce requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, not the leader, failed disk, corrupt or too large batch.", m.FailedProduce.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.FailedProduces })
-	w.Counter("kafka_server_brokertopicmetrics_failedfetchrequests_total", "Of those, the ones that failed. Like Kafka's it leaves out unknown topics, other leaders and epochs, failed disks and offsets out of range.", m.FailedFetch.Load())
+	w.Counter("kafka_server_brokertopicmetrics_failedfetchrequests_total", "Fetch requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, not the leader, wrong epoch, failed disk, offset out of range.", m.FailedFetch.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.FailedFetches })
 	w.Counter("kafka_server_brokertopicmetrics_producemessageconversions_total", "Batches of an old format converted when they were produced.", m.ProduceConversion.Load())
 	w.Counter("kafka_server_brokertopicmetrics_fetchmessageconversions_total", "Partitions of Fetch requests converted to an old format.", m.FetchConversion.Load())
-	w.Counter("barnabas_broker_sendfile_bytes_total", "Bytes of records that went from file to socket inside the kernel.", b.Sockets.Metrics.SendfileBytes.Load())
+	w.Counter("barnabas_broker_sendfile_bytes_total", "Bytes of records sent from file to socket inside the kernel (zero-copy).", b.Sockets.Metrics.SendfileBytes.Load())
 	sessions, cached, evicted := b.fetches.Sessions()
 	w.Gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions (KIP-227).", int64(sessions))
 	w.Gauge("kafka_server_fetchsessioncache_numincrementalfetchpartitionscached", "Partitions in all fetch sessions.", int64(cached))
-	w.Counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "Fetch sessions that gave way to others.", evicted)
+	w.Counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "Fetch sessions evicted to make room for new ones.", evicted)
 }
 
 // writeRequests writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
@@ -103,7 +103,7 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 			fn("FetchFollower", a)
 		}
 	}
-	w.Counter("kafka_network_requestmetrics_requests_total", "Requests by API and version. Those of Fetch are also in FetchConsumer and FetchFollower, here and in the other metrics by API.")
+	w.Counter("kafka_network_requestmetrics_requests_total", "Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
 	used(func(name string, a *server.APIMetrics) {
 		for version := range a.Versions {
 			n := a.Versions[version].Load()
@@ -117,39 +117,39 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 			w.Int(n, "request", name, "version", label)
 		}
 	})
-	w.Summary("kafka_network_requestmetrics_totaltimems", "Milliseconds from a request read to its answer handed to the socket, as of the histogram of durations.")
+	w.Summary("kafka_network_requestmetrics_totaltimems", "Milliseconds from reading a request to writing its response to the socket, derived from the histogram of durations.")
 	used(func(name string, a *server.APIMetrics) {
 		w.Total(a.Finished(), float64(a.Nanos.Load())/1e6, "request", name)
 	})
-	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read and not been answered, those that wait on purpose included.")
+	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read but not yet answered, including delayed ones such as waiting fetches.")
 	used(func(name string, a *server.APIMetrics) { w.Int(a.InFlight(), "api", name) })
 	bounds := make([]float64, len(server.LatencyBuckets))
 	for i, bound := range server.LatencyBuckets {
 		bounds[i] = bound.Seconds()
 	}
 	counts := make([]int64, len(server.LatencyBuckets)+1)
-	w.Histogram("barnabas_broker_request_duration_seconds", "From a request read to its answer handed to the socket, time spent waiting on purpose included.")
+	w.Histogram("barnabas_broker_request_duration_seconds", "Time from reading a request to writing its response to the socket, including intended delays such as a fetch's wait.")
 	used(func(name string, a *server.APIMetrics) {
 		for i := range counts {
 			counts[i] = a.Buckets[i].Load()
 		}
 		w.Buckets(bounds, counts, time.Duration(a.Nanos.Load()).Seconds(), "api", name)
 	})
-	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes that decoded requests may still take.", b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())
-	w.Gauge("kafka_network_socketserver_memorypoolused", "Bytes that decoded requests hold.", b.Sockets.Memory.Held())
+	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes of memory still available for decoded requests.", b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())
+	w.Gauge("kafka_network_socketserver_memorypoolused", "Bytes of memory used by decoded requests.", b.Sockets.Memory.Held())
 }
 
 // writeCapacity writes how much load the broker could still take. Apache has separate threads for the network and for
 // handling requests. Here the same threads do both, so both metrics have the same value.
 func (b *Broker) writeCapacity(w *exposition.Writer) {
 	idle := b.processor.idle()
-	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Share, from 0 to 1, of the processor time that the broker may use and has not used in the last minute or two.")
+	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
 	w.Float(idle)
-	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "The same: here the threads that serve connections also handle requests.")
+	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")
 	w.Float(idle)
 	if read, written, ok := diskBytes(); ok {
-		w.Gauge("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process had disks read.", read)
-		w.Gauge("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process had disks write.", written)
+		w.Gauge("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disk.", read)
+		w.Gauge("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has written to disk.", written)
 	}
 }
 
@@ -160,9 +160,9 @@ func (b *Broker) writeConnections(w *exposition.Writer) {
 		w.Int(int64(l.Open()), "listener", l.name)
 	}
 	w.Counter("kafka_server_socket_server_metrics_connection_creation_total", "Connections accepted.", m.Connections.Load())
-	w.Counter("barnabas_broker_connections_refused_total", "Connections refused by max.connections and its kin.", m.RefusedConnections.Load())
-	w.Counter("barnabas_broker_bad_frames_total", "Connections closed because what came was not a request.", m.BadFrames.Load())
-	w.Counter("barnabas_broker_slow_connections_closed_total", "Connections closed because a request came too slowly, or nothing of an answer was taken.")
+	w.Counter("barnabas_broker_connections_refused_total", "Connections refused by max.connections and related limits.", m.RefusedConnections.Load())
+	w.Counter("barnabas_broker_bad_frames_total", "Connections closed because the client sent something that is not a valid request.", m.BadFrames.Load())
+	w.Counter("barnabas_broker_slow_connections_closed_total", "Connections closed because a request arrived too slowly, or the client did not read its response.")
 	w.Int(m.SlowRequests.Load(), "of", "request")
 	w.Int(m.StalledAnswers.Load(), "of", "answer")
 	w.Counter("barnabas_broker_panics_total", "Panics while a request was decoded or a client authenticated. They end the connection; the log says where.", m.Panics.Load())
@@ -210,7 +210,7 @@ func (b *Broker) writeReplicas(w *exposition.Writer) {
 	w.Gauge(manager+"underreplicatedpartitions", "Partitions led here with fewer replicas in sync than assigned.", underReplicated)
 	w.Gauge(manager+"underminisrpartitioncount", "Partitions led here with fewer replicas in sync than min.insync.replicas.", underMinISR)
 	w.Gauge(manager+"atminisrpartitioncount", "Partitions led here with exactly min.insync.replicas replicas in sync.", atMinISR)
-	w.Gauge("kafka_server_replicafetchermanager_maxlag", "Committed records that the replica here that is most behind has yet to copy.")
+	w.Gauge("kafka_server_replicafetchermanager_maxlag", "Largest lag of any follower replica on this broker, in committed records.")
 	w.Int(lag, "clientId", "Replica")
 	shrinks, expands := b.Replicas.ISRChanges()
 	w.Counter("kafka_server_replicamanager_isrshrinks_total", "Followers of partitions led here that this broker took out of the in-sync replicas.", shrinks)
@@ -228,7 +228,7 @@ func (b *Broker) writeLogs(w *exposition.Writer) {
 		w.Bool(d.Err != nil, "logDirectory", d.Path)
 	}
 	w.Gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that failed.", offline)
-	w.Gauge("barnabas_log_dir_full", "1 if the directory takes no records because there is too little room.")
+	w.Gauge("barnabas_log_dir_full", "1 if the directory refuses writes because too little disk space is free.")
 	for _, d := range dirs {
 		w.Bool(d.Full != nil, "dir", d.Path)
 	}
@@ -238,7 +238,7 @@ func (b *Broker) writeLogs(w *exposition.Writer) {
 			w.Int(d.Total, "dir", d.Path)
 		}
 	}
-	w.Gauge("barnabas_log_dir_usable_bytes", "Room left on the file system that the directory is on.")
+	w.Gauge("barnabas_log_dir_usable_bytes", "Free space on the file system that the directory is on.")
 	for _, d := range dirs {
 		if d.Usable >= 0 {
 			w.Int(d.Usable, "dir", d.Path)
@@ -260,13 +260,13 @@ func (b *Broker) writeLogs(w *exposition.Writer) {
 
 func writeCleaner(w *exposition.Writer, s log.CleanerStatus) {
 	w.Gauge("kafka_log_logcleanermanager_uncleanable_partitions_count", "Logs that cannot be compacted because of an error.", int64(s.UncleanableCount))
-	w.Gauge("kafka_log_logcleanermanager_max_dirty_percent", "Share of the dirtiest log that is not compacted, when it was last looked.")
+	w.Gauge("kafka_log_logcleanermanager_max_dirty_percent", "Uncompacted fraction of the dirtiest log at the last check.")
 	w.Float(s.MaxDirtyRatio * 100)
-	w.Gauge("kafka_log_logcleaner_max_compaction_delay_secs", "By how long the log most overdue has passed max.compaction.lag.ms.")
+	w.Gauge("kafka_log_logcleaner_max_compaction_delay_secs", "Longest time by which a log has exceeded max.compaction.lag.ms.")
 	w.Float(s.MaxOverdue.Seconds())
 	w.Gauge("kafka_log_logcleaner_max_clean_time_secs", "How long the last compaction took.")
 	w.Float(s.LastPassDuration.Seconds())
-	w.Gauge("kafka_log_logcleaner_max_buffer_utilization_percent", "How full the last compaction's table of keys was.")
+	w.Gauge("kafka_log_logcleaner_max_buffer_utilization_percent", "How full the offset map of the last compaction was.")
 	w.Float(s.LastMapUtilization * 100)
 }
 
@@ -280,19 +280,19 @@ func (b *Broker) writeGroups(w *exposition.Writer) {
 	w.Gauge(manager+"numgroupsstable", "Groups whose members have their assignments.", int64(s.GroupsStable))
 	w.Gauge(manager+"numoffsets", "Committed offsets kept.", int64(s.Offsets))
 	w.Counter(coordinator+"offset_commit_count", "Offsets committed.", s.OffsetCommits)
-	w.Counter(coordinator+"offset_expiration_count", "Offsets dropped because they were old.", s.OffsetExpirations)
+	w.Counter(coordinator+"offset_expiration_count", "Committed offsets that expired.", s.OffsetExpirations)
 	w.Counter(coordinator+"offset_deletion_count", "Offsets deleted by OffsetDelete.", s.OffsetDeletions)
 	w.Counter(coordinator+"group_completed_rebalance_count", "Rebalances completed.", s.RebalancesCompleted)
 	w.Gauge("barnabas_group_members", "Members of all groups coordinated here.", int64(s.Members))
-	w.Gauge("barnabas_group_partitions_led", "Partitions of __consumer_offsets that this broker coordinates for.", int64(s.PartitionsLed))
-	w.Gauge("barnabas_group_partitions_loading", "Of those, the ones whose groups are being loaded.", int64(s.PartitionsLoading))
-	w.Gauge("barnabas_group_pending_transactions", "Transactions with offsets that are not decided.", int64(s.PendingTransactions))
+	w.Gauge("barnabas_group_partitions_led", "Partitions of __consumer_offsets for which this broker is the coordinator.", int64(s.PartitionsLed))
+	w.Gauge("barnabas_group_partitions_loading", "Partitions of __consumer_offsets whose groups this broker is still loading.", int64(s.PartitionsLoading))
+	w.Gauge("barnabas_group_pending_transactions", "Open transactions that have pending offset commits.", int64(s.PendingTransactions))
 	w.Counter("barnabas_group_rebalances_begun_total", "Rebalances begun.", s.RebalancesBegun)
-	w.Counter("barnabas_group_sessions_expired_total", "Members dropped because they were silent.", s.SessionsExpired)
+	w.Counter("barnabas_group_sessions_expired_total", "Members removed because their session timed out.", s.SessionsExpired)
 	w.Counter("barnabas_group_removed_total", "Groups removed, for whatever reason.", s.GroupsRemoved)
 	w.Counter("barnabas_group_appends_total", "Batches written to __consumer_offsets.", s.Appends)
 	w.Counter("barnabas_group_appends_failed_total", "Batches that could not be written to __consumer_offsets.", s.AppendsFailed)
-	w.Counter("barnabas_group_records_skipped_total", "Records of __consumer_offsets that could not be read at a load.", s.RecordsSkipped)
+	w.Counter("barnabas_group_records_skipped_total", "Records of __consumer_offsets that could not be read during loading.", s.RecordsSkipped)
 }
 
 // logMetrics are the per-partition metrics that every replica reports, whether it is leader or follower.

@@ -12,30 +12,30 @@ import (
 const throttledMost = 20
 
 func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
-	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations refused, those that a dry run let pass included.", b.Metrics.RefusedAuthorizations.Load())
-	w.Counter("barnabas_broker_authentications_total", "Authentications that succeeded, by certificate or by SASL, and repeated ones.", b.Sockets.Metrics.Authentications.Load())
+	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.", b.Metrics.RefusedAuthorizations.Load())
+	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.", b.Sockets.Metrics.Authentications.Load())
 	w.Counter("barnabas_broker_authentications_failed_total", "Authentications that failed.", b.Sockets.Metrics.FailedAuthentications.Load())
-	w.Counter("barnabas_broker_sessions_expired_total", "Connections closed because their session had run out.", b.Sockets.Metrics.ExpiredSessions.Load())
+	w.Counter("barnabas_broker_sessions_expired_total", "Connections closed because their session had expired.", b.Sockets.Metrics.ExpiredSessions.Load())
 	unauthenticated := b.Sockets.Unauthenticated()
-	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections of listeners with TLS or SASL that have not proved who they are.", int64(unauthenticated.Connections))
-	w.Gauge("barnabas_broker_unauthenticated_bytes", "Memory held for what such connections have sent.", unauthenticated.Bytes)
-	w.Counter("barnabas_broker_unauthenticated_refused_total", "Connections closed as they came, because their address has too many such.", unauthenticated.Refused)
-	w.Counter("barnabas_broker_unauthenticated_shed_total", "Such connections closed to make room for others.", unauthenticated.Closed)
+	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections on TLS or SASL listeners that have not authenticated yet.", int64(unauthenticated.Connections))
+	w.Gauge("barnabas_broker_unauthenticated_bytes", "Memory held for data received from unauthenticated connections.", unauthenticated.Bytes)
+	w.Counter("barnabas_broker_unauthenticated_refused_total", "New connections refused because their address has too many unauthenticated connections.", unauthenticated.Refused)
+	w.Counter("barnabas_broker_unauthenticated_shed_total", "Unauthenticated connections closed to make room for others.", unauthenticated.Closed)
 	acls := 0
 	if b.ACLs != nil {
 		acls = b.ACLs.Snapshot().Len()
 	}
 	w.Gauge("barnabas_acl_bindings", "ACLs in force.", int64(acls))
 	written, lost := b.Audit.Counts()
-	w.Counter("barnabas_audit_events_total", "Events that were written to the audit record.", written)
-	w.Counter("barnabas_audit_events_lost_total", "Events that a sink of the audit record did not take.", lost)
+	w.Counter("barnabas_audit_events_total", "Events written to the audit log.", written)
+	w.Counter("barnabas_audit_events_lost_total", "Events that a sink of the audit log failed to write.", lost)
 
 	b.writeExpiries(w)
 	tokens := 0
 	for range b.Image().DelegationTokens() {
 		tokens++
 	}
-	w.Gauge("barnabas_delegation_tokens", "Delegation tokens that are there, those that have expired and are not removed yet included.", int64(tokens))
+	w.Gauge("barnabas_delegation_tokens", "Delegation tokens, including expired ones that have not been removed yet.", int64(tokens))
 
 	usages := b.Quotas.Usages(time.Now())
 	var throttled [quota.Kinds]int64
@@ -55,7 +55,7 @@ func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
 	if !detailed {
 		return
 	}
-	w.Gauge("barnabas_quota_throttled_client_seconds", "The twenty who had to wait longest, and how long in all.")
+	w.Gauge("barnabas_quota_throttled_client_seconds", "Total throttle time of each of the twenty clients that were throttled longest.")
 	for i, u := range usages {
 		if i == throttledMost || u.Waited == 0 {
 			break
@@ -66,7 +66,7 @@ func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
 
 // writeExpiries writes when certificates expire, so that an alert can fire some weeks before.
 func (b *Broker) writeExpiries(w *exposition.Writer) {
-	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the first certificate of a listener's stores runs out, in seconds since 1970, by what it is for: key, chain or trusted.")
+	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the earliest certificate in a listener's stores expires, in seconds since 1970, by use: key, chain or trusted.")
 	for _, l := range b.listeners {
 		told := map[string]bool{}
 		for _, e := range l.security.Expiries() { // sorted by expiry, earliest first

@@ -273,7 +273,7 @@ func TestSomebodyElseOnOneConnection(t *testing.T) {
 	events := auditEvents(t, audit)
 	for _, want := range []auditEvent{
 		{Kind: "authentication", Outcome: "succeeded", Principal: "User:bob", Previous: "User:alice", Mechanism: "PLAIN"},
-		{Kind: "authentication", Outcome: "failed", Previous: "User:bob", Mechanism: "PLAIN", Reason: "only a super user may become one"},
+		{Kind: "authentication", Outcome: "failed", Previous: "User:bob", Mechanism: "PLAIN", Reason: "only a super user may re-authenticate as a super user"},
 	} {
 		if !has(events, want) {
 			t.Errorf("the record has no %+v: %+v", want, events)

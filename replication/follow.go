@@ -69,7 +69,7 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 	return p.changeFollowed(func(l *log.Log) error {
 		to := l.DivergingOffset(epoch, endOffset)
 		if highWatermark := l.HighWatermark(); to < highWatermark {
-			p.manager.opts.Logger.Warn("committed records are removed, the leader does not have them", "topic", p.Topic,
+			p.manager.opts.Logger.Warn("truncating committed records that the leader does not have", "topic", p.Topic,
 				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "highWatermark", highWatermark)
 		}
 		_, err := l.TruncateTo(to, leaderEpoch)

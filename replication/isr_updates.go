@@ -151,7 +151,7 @@ func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 // Answered processes the controller's answer. It reports false if a proposal must be sent again.
 func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error) (done bool) {
 	if err != nil || len(results) != len(r.asked) {
-		r.updates.manager.opts.Logger.Warn("the controller did not answer a change of in-sync replicas, it is asked again", "partitions", len(r.asked), "err", err)
+		r.updates.manager.opts.Logger.Warn("the controller did not answer an ISR change, will try again", "partitions", len(r.asked), "err", err)
 		r.updates.again(r.pending, r.asked...)
 		return false
 	}
@@ -228,7 +228,7 @@ func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bo
 	default:
 		// The controller has a newer partition state, which will arrive as a command. Until then the high watermark waits
 		// for the members of both the old and the proposed ISR, because the change may have been applied.
-		logger.Info("the controller has another state of the partition", "err", r.Err)
+		logger.Info("the controller has a different state of the partition", "err", r.Err)
 	}
 	return true
 }

@@ -38,7 +38,7 @@ func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.
 	}
 	var node partitionsNode
 	if err := decode(path, data, &node); err != nil {
-		s.logger.Error("A tool has asked the controller for something that it does not understand", "err", err)
+		s.logger.Error("The controller cannot parse a request that an admin tool wrote to ZooKeeper", "err", err)
 		return nil, stat, nil
 	}
 	return node.Partitions, stat, nil
@@ -144,7 +144,7 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 		records, results := c.AlterPartitionReassignments(m, in)
 		for _, r := range results {
 			if r.Err != nil {
-				s.logger.Warn("A partition cannot be reassigned as a tool has asked", "partition", r.TopicPartition.String(), "err", r.Err)
+				s.logger.Warn("A partition reassignment that an admin tool requested cannot be started", "partition", r.TopicPartition.String(), "err", r.Err)
 			}
 		}
 		return records, nil

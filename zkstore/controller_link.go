@@ -248,7 +248,7 @@ func (s *Store) askShutdown(ctx context.Context) (metadata.BrokerHeartbeatResult
 		left := response.PartitionsRemaining
 		if len(left) == 0 || try == shutdownTries {
 			if len(left) > 0 {
-				s.logger.Warn("Partitions stay with this broker, nobody else has them in sync", "partitions", len(left), "first",
+				s.logger.Warn("Some partitions stay with this broker, because they have no other in-sync replica", "partitions", len(left), "first",
 					protocol.TopicPartition{Topic: left[0].Topic, Partition: left[0].Partition}.String())
 			}
 			result.ShouldShutDown = true

@@ -62,7 +62,7 @@ func (s *Store) finishDeletions() error {
 	}
 	if s.opts.NoTopicDeletion {
 		for _, name := range names {
-			s.logger.Warn("A tool has asked to delete a topic, which delete.topic.enable=false forbids", "topic", name)
+			s.logger.Warn("An admin tool requested a topic deletion, but delete.topic.enable is false", "topic", name)
 			err = errors.Join(err, s.deleteAsController(deleteTopicsPath+"/"+name))
 		}
 		return err

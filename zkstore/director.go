@@ -97,7 +97,7 @@ func (d *director) run(ctx context.Context) {
 		}
 		if err != nil {
 			if failures++; failures&(failures-1) == 0 && ctx.Err() == nil {
-				d.store.logger.Warn("A broker does not take the controller's decisions", "broker", d.broker.ID, "failures", failures, "err", err)
+				d.store.logger.Warn("The controller's requests to a broker are failing", "broker", d.broker.ID, "failures", failures, "err", err)
 			}
 			if conn != nil {
 				conn.Close()

@@ -143,7 +143,7 @@ func (s *Store) beginReign(epoch int32) error {
 	s.reassigning = 0
 	s.inOrder = false
 	if err := s.putInOrder(); err != nil {
-		s.logger.Warn("The new controller cannot bring all in order yet", "err", err)
+		s.logger.Warn("The new controller cannot finish its initialization yet", "err", err)
 		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.refresh try again
 	}
 	return nil

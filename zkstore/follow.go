@@ -43,7 +43,7 @@ func (s *Store) follow() {
 				continue
 			}
 			if failures++; failures&(failures-1) == 0 {
-				s.logger.Error("A change in ZooKeeper cannot be taken up, it is tried again", "failures", failures, "err", err)
+				s.logger.Error("Cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
 			session.returnChanges(changed, min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second))
 		case <-s.balancing.C:
@@ -247,7 +247,7 @@ func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
 		seen[string(data)] = true
 		records, err := r.changed(dir, data)
 		if err != nil {
-			s.logger.Error("A notification in ZooKeeper cannot be followed", "znode", dir+"/"+name, "err", err)
+			s.logger.Error("Cannot process a change notification from ZooKeeper", "znode", dir+"/"+name, "err", err)
 			continue
 		}
 		all = append(all, records...)

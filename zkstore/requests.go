@@ -36,7 +36,7 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 		resp.ErrorCode, resp.ProducerIDStart, resp.ProducerIDLen = codeOf(err), block.First, block.Count
 		return resp
 	}
-	panic("no request between brokers")
+	panic("not an inter-broker request")
 }
 
 // codeOf returns the error code for the error of a command.
@@ -153,7 +153,7 @@ func (s *Store) obey(controller, controllerEpoch int32, brokerEpoch int64, isKRa
 		s.leads.Store(false) // the other broker was elected after this one
 	}
 	if err := s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: controllerEpoch}}); err != nil {
-		s.logger.Error("The controller cannot be followed", "err", err)
+		s.logger.Error("Cannot apply the new controller id and epoch", "err", err)
 		return protocol.ErrUnknownServerError
 	}
 	return protocol.None
@@ -187,7 +187,7 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	if code == protocol.None {
 		// Without its topic's settings, a log would apply the default retention and might delete records.
 		if err := s.readTopicConfigs(names); err != nil {
-			s.logger.Warn("The settings of topics cannot be read, and the controller is not followed", "err", err)
+			s.logger.Warn("Cannot read the topic settings, so the controller's request is not applied", "err", err)
 			code = protocol.ErrUnknownServerError
 			resp.ErrorCode = int16(code)
 		}
@@ -354,7 +354,7 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	code := s.obey(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
 	if code == protocol.None {
 		if err := s.takeMetadata(r.LiveBrokers, topics); err != nil {
-			s.logger.Error("What the controller says of the metadata cannot be taken up", "err", err)
+			s.logger.Error("Cannot apply the metadata update from the controller", "err", err)
 			code = protocol.ErrUnknownServerError
 		}
 	}

@@ -200,7 +200,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	s.session = session
 	s.current.Store(session)
 	if err := writeSessionFile(s.opts.SessionFile, session.conn.SessionID()); err != nil {
-		s.logger.Warn("The id of the ZooKeeper session cannot be stored; after kill -9 a start waits for its end", "err", err)
+		s.logger.Warn("Cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
 	}
 	paths := slices.Clone(basePaths)
 	for resource := acl.TopicResource; resource <= acl.UserResource; resource++ {
@@ -250,7 +250,7 @@ func (s *Store) reader() *reader {
 	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the
 	// topic's logs belong to no topic, and set them aside.
 	if s.registration != nil {
-		r.unclear = func(err error) { s.logger.Error("A topic is not taken up until somebody mends it", "err", err) }
+		r.unclear = func(err error) { s.logger.Error("A topic is ignored until its znodes are repaired", "err", err) }
 	}
 	return r
 }
@@ -388,7 +388,7 @@ func (s *Store) change(decide decision) error {
 				a.ID = aclID(&a.ACL)
 			}
 			if err := draft.Apply(r); err != nil {
-				s.logger.Error("A decision does not fit the metadata it was taken on", "err", err)
+				s.logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
 				return protocol.ErrUnknownServerError
 			}
 		}
@@ -415,7 +415,7 @@ func (s *Store) change(decide decision) error {
 			}
 		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrNoNode):
 			// Another program has written to the same znodes. Read them, and decide again.
-			s.logger.Info("ZooKeeper has changed during a decision, which is taken again", "err", err)
+			s.logger.Info("ZooKeeper was changed concurrently; retrying the controller's decision", "err", err)
 			if err := s.reload(); err != nil {
 				return protocol.ErrRequestTimedOut
 			}

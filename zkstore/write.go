@@ -38,7 +38,7 @@ func (t *transaction) set(path string, data []byte, version int32) {
 // staleError means that a znode has changed since the image was built. Its records bring the image up to date.
 type staleError struct{ records []metadata.Record }
 
-func (e *staleError) Error() string { return "ZooKeeper has changed meanwhile" }
+func (e *staleError) Error() string { return "ZooKeeper was changed concurrently" }
 
 // put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
 // the znode. It first rereads the znode, using the function passed as the last argument. If the znode differs from the

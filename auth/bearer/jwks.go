@@ -50,7 +50,7 @@ type jwk struct {
 // It returns an error if no key is left.
 func ParseKeySet(data []byte) (*KeySet, error) {
 	if len(data) > keySetMaxBytes {
-		return nil, fmt.Errorf("a key set of %d bytes", len(data))
+		return nil, fmt.Errorf("the key set is too large: %d bytes", len(data))
 	}
 	var document struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -59,7 +59,7 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 		return nil, errors.New("the key set is not JSON") // the JSON error would quote the document
 	}
 	if len(document.Keys) > keySetMaxKeys {
-		return nil, fmt.Errorf("a key set of %d keys", len(document.Keys))
+		return nil, fmt.Errorf("the key set has too many keys: %d", len(document.Keys))
 	}
 	out := new(KeySet)
 	var bad error // the first error
@@ -122,10 +122,10 @@ func (k *jwk) rsa() (crypto.PublicKey, error) {
 	}
 	modulus, exponent := new(big.Int).SetBytes(n), new(big.Int).SetBytes(e)
 	if bits := modulus.BitLen(); bits < rsaMinBits || bits > rsaMaxBits {
-		return nil, fmt.Errorf("an RSA key of %d bits", bits)
+		return nil, fmt.Errorf("unsupported RSA key size: %d bits", bits)
 	}
 	if exponent.BitLen() > 31 || exponent.Int64() < 3 || exponent.Bit(0) == 0 {
-		return nil, errors.New("an RSA key with a bad exponent")
+		return nil, errors.New("an RSA key has an invalid exponent")
 	}
 	return &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, nil
 }

@@ -33,10 +33,10 @@ type token struct {
 // and payload are JSON objects.
 func parseToken(text string) (*token, error) {
 	if len(text) > tokenMaxBytes {
-		return nil, fmt.Errorf("a token of %d bytes", len(text))
+		return nil, fmt.Errorf("the token is too large: %d bytes", len(text))
 	}
 	if strings.Count(text, ".") != 2 {
-		return nil, errors.New("the token has not three parts")
+		return nil, errors.New("the token does not have three parts")
 	}
 	parts := strings.Split(text, ".")
 	header, err := decodePart(parts[0])
@@ -70,7 +70,7 @@ func parseToken(text string) (*token, error) {
 
 func decodePart(s string) ([]byte, error) {
 	if strings.ContainsAny(s, "\r\n") {
-		return nil, errors.New("a part of the token has line ends")
+		return nil, errors.New("a part of the token contains line breaks")
 	}
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil {

@@ -93,7 +93,7 @@ func NewKeySource(o SourceOptions) (*KeySource, error) {
 		Transport: o.Transport, Timeout: fetchTimeout,
 		CheckRedirect: func(r *http.Request, via []*http.Request) error {
 			if len(via) > 3 || r.URL.Host != u.Host || r.URL.Scheme != u.Scheme {
-				return errors.New("redirected to another place")
+				return errors.New("too many redirects, or a redirect to another host or scheme")
 			}
 			return nil
 		},

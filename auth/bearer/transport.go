@@ -37,7 +37,7 @@ func Transport(login map[string]string) (http.RoundTripper, error) {
 		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER: %w", err)
 	}
 	if len(store.Trusted) == 0 {
-		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER trusts nobody")
+		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER contains no trusted certificate")
 	}
 	pool := x509.NewCertPool()
 	for _, t := range store.Trusted {

@@ -28,7 +28,7 @@ func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
 		return auth.BearerToken{}, err
 	}
 	if t.algorithm != "none" || len(t.signature) > 0 {
-		return auth.BearerToken{}, errors.New("the token is signed, and nothing can verify it")
+		return auth.BearerToken{}, errors.New("the token is signed, but no key is configured to verify it")
 	}
 	if u.PrincipalClaim == "" {
 		u.PrincipalClaim = "sub"

@@ -107,19 +107,19 @@ func (v *Validator) verify(t *token) error {
 			return nil
 		}
 	}
-	return errors.New("no key of the issuer's made the signature")
+	return errors.New("the signature matches none of the issuer's keys")
 }
 
 func (v *Validator) checkParties(claims map[string]any) error {
 	if issuer, _ := claims["iss"].(string); v.o.Issuer != "" && issuer != v.o.Issuer {
-		return fmt.Errorf("the token is of issuer %.200q", issuer)
+		return fmt.Errorf("the token has the unexpected issuer %.200q", issuer)
 	}
 	audience, err := texts(claims["aud"])
 	switch {
 	case err != nil:
 		return errors.New("the token's audience is malformed")
 	case len(v.o.Audience) > 0 && !slices.ContainsFunc(audience, func(a string) bool { return slices.Contains(v.o.Audience, a) }):
-		return fmt.Errorf("the token is for %.200q", audience)
+		return fmt.Errorf("the token has the unexpected audience %.200q", audience)
 	}
 	return nil
 }
@@ -128,32 +128,32 @@ func (v *Validator) checkParties(claims map[string]any) error {
 func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
 	expires, hasExpires, err := moment(claims, "exp")
 	if err != nil || !hasExpires {
-		return auth.BearerToken{}, errors.New("the token has no good exp")
+		return auth.BearerToken{}, errors.New("the token's exp claim is missing or invalid")
 	}
 	issued, hasIssued, err := moment(claims, "iat")
 	if err != nil || needIssuedAt && !hasIssued {
-		return auth.BearerToken{}, errors.New("the token has no good iat")
+		return auth.BearerToken{}, errors.New("the token's iat claim is invalid")
 	}
 	notBefore, hasNotBefore, err := moment(claims, "nbf")
 	switch {
 	case err != nil:
-		return auth.BearerToken{}, errors.New("the token has no good nbf")
+		return auth.BearerToken{}, errors.New("the token's nbf claim is invalid")
 	case !now.Add(-skew).Before(expires):
 		return auth.BearerToken{}, fmt.Errorf("the token expired at %v", expires)
 	case hasIssued && issued.After(expires), hasNotBefore && notBefore.After(expires):
-		return auth.BearerToken{}, errors.New("the token ends before it begins")
+		return auth.BearerToken{}, errors.New("the token's iat or nbf is later than its exp")
 	case hasNotBefore && now.Add(skew).Before(notBefore):
-		return auth.BearerToken{}, fmt.Errorf("the token is good from %v on", notBefore)
+		return auth.BearerToken{}, fmt.Errorf("the token is not valid before %v", notBefore)
 	}
 	sub, ok := claims[subClaim].(string)
 	// Trim like Java's String.trim, which keeps non-ASCII white space.
 	sub = strings.TrimFunc(sub, func(c rune) bool { return c <= ' ' })
 	if !ok || sub == "" || strings.ContainsFunc(sub, unicode.IsControl) {
-		return auth.BearerToken{}, fmt.Errorf("the token has no good %s", subClaim)
+		return auth.BearerToken{}, fmt.Errorf("the token's %s claim is missing or invalid", subClaim)
 	}
 	scope, err := texts(claims[scopeClaim])
 	if err != nil {
-		return auth.BearerToken{}, fmt.Errorf("the token has no good %s", scopeClaim)
+		return auth.BearerToken{}, fmt.Errorf("the token's %s claim is missing or invalid", scopeClaim)
 	}
 	var scopes []string
 	for _, s := range scope {

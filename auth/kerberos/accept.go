@@ -97,7 +97,7 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 	case replaySeen:
 		return securityContext{}, &auth.Failure{Reason: fmt.Errorf("replay of an authenticator of %v", client), Retriable: true}
 	case replayFull:
-		return securityContext{}, &auth.Failure{Reason: errors.New("too many authenticators to remember"), Retriable: true}
+		return securityContext{}, &auth.Failure{Reason: errors.New("the replay cache is full"), Retriable: true}
 	}
 	return c, nil
 }
@@ -108,7 +108,7 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 func unframe(token []byte) ([]byte, error) {
 	var raw asn1.RawValue
 	if len(token) == 0 || token[0] != 0x60 {
-		return nil, errors.New("no initial token of GSSAPI")
+		return nil, errors.New("not a GSSAPI initial token")
 	}
 	if rest, err := asn1.Unmarshal(token, &raw); err != nil || len(rest) > 0 {
 		return nil, errors.New("the length of the initial token is wrong")
@@ -138,7 +138,7 @@ func (m *Mechanism) openTicket(request *messages.APReq, peer auth.Peer) (*messag
 	case request.APOptions.At(optionUseSessionKey) != 0:
 		return nil, errors.New("user-to-user authentication is not supported")
 	case t.Realm != m.service.Realm || !slices.Equal(t.SName.NameString, m.service.components()):
-		return nil, fmt.Errorf("the ticket is for %.100q in realm %.100q, we are %v", t.SName.NameString, t.Realm, m.service)
+		return nil, fmt.Errorf("the ticket is for %.100q in realm %.100q, but this service is %v", t.SName.NameString, t.Realm, m.service)
 	}
 	plain, err := m.decryptTicket(t)
 	if err != nil {
@@ -173,7 +173,7 @@ func (m *Mechanism) judgeTicket(t *messages.EncTicketPart, peer auth.Peer) error
 	}
 	switch {
 	case now.Add(m.skew).Before(start), t.Flags.At(ticketInvalid) != 0:
-		return &auth.Failure{Reason: fmt.Errorf("the ticket is valid from %v on", start), Retriable: true}
+		return &auth.Failure{Reason: fmt.Errorf("the ticket is not valid before %v", start), Retriable: true}
 	case now.Add(-m.skew).After(t.EndTime):
 		return fmt.Errorf("the ticket expired at %v", t.EndTime)
 	case t.Flags.At(ticketAnonymous) != 0:
@@ -191,14 +191,14 @@ func (m *Mechanism) judgeTicket(t *messages.EncTicketPart, peer auth.Peer) error
 			return nil
 		}
 	}
-	return fmt.Errorf("the ticket is not for use from %v", address)
+	return fmt.Errorf("the ticket is not valid for the client address %v", address)
 }
 
 // openAuthenticator decrypts the authenticator with the ticket's key and checks it against the ticket.
 func (m *Mechanism) openAuthenticator(request *messages.APReq, ticket *messages.EncTicketPart) (*types.Authenticator, error) {
 	sealed := request.EncryptedAuthenticator
 	if sealed.EType != ticket.Key.KeyType {
-		return nil, errors.New("the authenticator has another encryption type than the ticket's key")
+		return nil, errors.New("the authenticator and the ticket's key have different encryption types")
 	}
 	plain, err := decrypt(sealed.Cipher, ticket.Key, usageAuthenticator)
 	if err != nil {
@@ -226,7 +226,7 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 	n := Name{Realm: ticket.CRealm}
 	parts := ticket.CName.NameString
 	if len(parts) < 1 || len(parts) > 2 {
-		return Name{}, fmt.Errorf("a client's name of %d components", len(parts))
+		return Name{}, fmt.Errorf("the client's name has %d components, expected 1 or 2", len(parts))
 	}
 	n.Service = parts[0]
 	if len(parts) == 2 {
@@ -243,7 +243,7 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 //	16 (4 bytes, little-endian) | hash of the channel bindings (16) | flags (4) | ...
 func (m *Mechanism) checksum(sum types.Checksum) (mutual bool, err error) {
 	if sum.CksumType != checksumGSSAPI || len(sum.Checksum) < 24 || binary.LittleEndian.Uint32(sum.Checksum) != 16 {
-		return false, errors.New("the authenticator's checksum is not that of GSSAPI")
+		return false, errors.New("the authenticator's checksum is not a GSSAPI checksum")
 	}
 	flags := binary.LittleEndian.Uint32(sum.Checksum[20:])
 	if flags&contextDCEStyle != 0 {

@@ -228,7 +228,7 @@ func TestShortCiphertextIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		short := e.GetConfounderByteSize() + e.GetHMACBitLength()/8 - 1
-		if _, err := decrypt(make([]byte, short), key, usageTicket); err == nil || !strings.Contains(err.Error(), "too few") {
+		if _, err := decrypt(make([]byte, short), key, usageTicket); err == nil || !strings.Contains(err.Error(), "too short") {
 			t.Errorf("type %d, %d bytes: %v", etype, short, err)
 		}
 	}

@@ -53,7 +53,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 		path = strings.TrimPrefix(path, "FILE:")
 		cache, err := credentials.LoadCCache(path)
 		if err != nil {
-			return nil, fmt.Errorf("read the ticket cache %s (kinit makes one): %w", path, err)
+			return nil, fmt.Errorf("read the ticket cache %s (kinit creates one): %w", path, err)
 		}
 		krb, err := client.NewFromCCache(cache, conf, client.DisablePAFXFAST(true))
 		if err != nil {
@@ -67,7 +67,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 	}
 	table := new(keytab.Keytab)
 	if err := table.Unmarshal(data); err != nil {
-		return nil, fmt.Errorf("the key table %s is malformed", o.Keytab)
+		return nil, fmt.Errorf("the keytab %s is malformed", o.Keytab)
 	}
 	principal := o.Principal
 	if !strings.Contains(principal, "@") {
@@ -79,7 +79,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 	}
 	newestOnly(table, name)
 	if len(table.Entries) == 0 {
-		return nil, fmt.Errorf("the key table %s has no key of %v", o.Keytab, name)
+		return nil, fmt.Errorf("the keytab %s has no key for %v", o.Keytab, name)
 	}
 	return &Client{options: o, krb: client.NewWithKeytab(name.withoutRealm(), name.Realm, table, conf, client.DisablePAFXFAST(true)), digest: sha256.Sum256(data)}, nil
 }
@@ -163,7 +163,7 @@ func (s *ClientSession) Challenge(token []byte) (done bool, answer []byte, err e
 		return false, nil, fmt.Errorf("the broker's offer of security layers: %w", err)
 	}
 	if len(payload) != 4 || payload[0]&noSecurityLayer[0] == 0 {
-		return false, nil, errors.New("the broker wants every message wrapped by Kerberos, which is not supported; TLS encrypts")
+		return false, nil, errors.New("the broker requires a Kerberos security layer, which is not supported; use TLS for encryption")
 	}
 	header := binary.BigEndian.AppendUint64([]byte{5, 4, 0, 0xff, 0, 0, 0, 0}, 0)
 	sum, err := wrapChecksum(noSecurityLayer, header, s.key, usageInitiatorSeal)
@@ -177,7 +177,7 @@ func (s *ClientSession) Challenge(token []byte) (done bool, answer []byte, err e
 
 func (s *ClientSession) unwrapOffer(token []byte) ([]byte, error) {
 	if len(token) < wrapHeaderSize || token[0] != 5 || token[1] != 4 || token[2] != wrapSentByAcceptor || token[3] != 0xff {
-		return nil, errors.New("no per-message token of RFC 4121")
+		return nil, errors.New("not an RFC 4121 per-message token")
 	}
 	extra := int(binary.BigEndian.Uint16(token[4:]))
 	body := rotateBack(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))

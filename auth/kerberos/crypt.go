@@ -28,7 +28,7 @@ func decrypt(ciphertext []byte, key types.EncryptionKey, usage uint32) ([]byte, 
 		return nil, err
 	}
 	if len(ciphertext) < etype.GetConfounderByteSize()+etype.GetHMACBitLength()/8 {
-		return nil, fmt.Errorf("%d bytes are too few to be encrypted with type %d", len(ciphertext), key.KeyType)
+		return nil, fmt.Errorf("%d bytes are too short for a ciphertext of encryption type %d", len(ciphertext), key.KeyType)
 	}
 	return crypto.DecryptMessage(bytes.Clone(ciphertext), key, usage)
 }
@@ -37,7 +37,7 @@ func decrypt(ciphertext []byte, key types.EncryptionKey, usage uint32) ([]byte, 
 // wrong for its type.
 func sessionKey(key types.EncryptionKey) error {
 	if size, ok := keySizes[key.KeyType]; !ok || size != len(key.KeyValue) {
-		return fmt.Errorf("a session key of type %d with %d bytes", key.KeyType, len(key.KeyValue))
+		return fmt.Errorf("invalid session key: type %d, %d bytes", key.KeyType, len(key.KeyValue))
 	}
 	return nil
 }
@@ -80,14 +80,14 @@ func wrapChecksum(payload, header []byte, key types.EncryptionKey, usage uint32)
 // safe, because a token is valid only with its session key.
 func unwrap(token []byte, key types.EncryptionKey) ([]byte, error) {
 	if len(token) < wrapHeaderSize || token[0] != 5 || token[1] != 4 || token[3] != 0xff {
-		return nil, errors.New("no per-message token of RFC 4121")
+		return nil, errors.New("not an RFC 4121 per-message token")
 	}
 	flags := token[2]
 	switch {
 	case flags&wrapSentByAcceptor != 0:
 		return nil, errors.New("the token says it is from an acceptor")
 	case flags&wrapAcceptorSubkey != 0:
-		return nil, errors.New("the token is under an acceptor's key, and there is none")
+		return nil, errors.New("the token uses an acceptor subkey, but none was negotiated")
 	case flags&^wrapSealed != 0:
 		return nil, fmt.Errorf("unknown flags %#x", flags)
 	}

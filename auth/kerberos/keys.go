@@ -32,11 +32,11 @@ var keySizes = map[int32]int{
 // parseKeytab returns the service's keys of a key table and ignores those of other principals.
 func parseKeytab(data []byte, service Name) (serviceKeys, error) {
 	if len(data) > keytabMaxBytes {
-		return nil, fmt.Errorf("key table of %d bytes", len(data))
+		return nil, fmt.Errorf("the keytab is too large: %d bytes", len(data))
 	}
 	table := new(keytab.Keytab)
 	if err := table.Unmarshal(data); err != nil {
-		return nil, errors.New("the key table is malformed") // the library's errors quote its bytes
+		return nil, errors.New("the keytab is malformed") // the library's errors quote its bytes
 	}
 	var keys serviceKeys
 	weak := 0
@@ -50,15 +50,15 @@ func parseKeytab(data []byte, service Name) (serviceKeys, error) {
 			continue
 		}
 		if len(e.Key.KeyValue) != size {
-			return nil, fmt.Errorf("the key table's key of %v with encryption type %d has %d bytes", service, e.Key.KeyType, len(e.Key.KeyValue))
+			return nil, fmt.Errorf("the keytab's key for %v with encryption type %d has the wrong size: %d bytes", service, e.Key.KeyType, len(e.Key.KeyValue))
 		}
 		keys = append(keys, serviceKey{int(e.KVNO), e.Key})
 	}
 	switch {
 	case len(keys) == 0 && weak > 0:
-		return nil, fmt.Errorf("the key table has keys of %v only with encryption types that are not allowed", service)
+		return nil, fmt.Errorf("the keytab's keys for %v all have encryption types that are not allowed", service)
 	case len(keys) == 0:
-		return nil, fmt.Errorf("the key table has no key of %v", service)
+		return nil, fmt.Errorf("the keytab has no key for %v", service)
 	}
 	slices.SortStableFunc(keys, func(a, b serviceKey) int { return b.version - a.version })
 	return keys, nil

@@ -159,13 +159,13 @@ func (e *exchange) step(token []byte) (auth.Step, error) {
 		answer, err = e.ticket(token)
 	case expectEmpty:
 		if len(token) != 0 {
-			return auth.Step{}, fail("a token of %d bytes where none was due", len(token))
+			return auth.Step{}, fail("got a token of %d bytes, expected an empty one", len(token))
 		}
 		answer, err = e.offer()
 	case expectChoice:
 		return e.choice(token)
 	default:
-		return auth.Step{}, fail("a token after the end")
+		return auth.Step{}, fail("unexpected token after the exchange was complete")
 	}
 	if err != nil {
 		var failure *auth.Failure
@@ -231,7 +231,7 @@ func (e *exchange) choice(token []byte) (auth.Step, error) {
 	switch authzid := string(payload[4:]); authzid {
 	case "", e.user, e.context.client.String(), e.m.service.Service + "@" + e.m.service.Host:
 	default:
-		return auth.Step{}, fail("%v asked to be %.200q", e.context.client, authzid)
+		return auth.Step{}, fail("%v requested a different authorization id, %.200q", e.context.client, authzid)
 	}
 	return auth.Step{Done: &auth.Identity{Principal: auth.User(e.user), Mechanism: auth.MechanismGSSAPI}}, nil
 }

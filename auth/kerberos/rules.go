@@ -139,7 +139,7 @@ func expandFormat(format string, parts []string) (string, error) {
 		}
 		n, err := strconv.Atoi(after[:digits])
 		if err != nil || n >= len(parts) {
-			return "", fmt.Errorf("$%s in the format is none of $0 to $%d", after[:digits], len(parts)-1)
+			return "", fmt.Errorf("$%s in the format is outside the range $0 to $%d", after[:digits], len(parts)-1)
 		}
 		b.WriteString(parts[n])
 		format = after[digits:]
@@ -198,10 +198,10 @@ func (r *rule) apply(parts []string) (user string, applies bool, err error) {
 		}
 	}
 	if strings.ContainsAny(user, "/@") {
-		return "", false, fmt.Errorf("auth_to_local rule %q makes %.200q, which still has / or @", r.text, user)
+		return "", false, fmt.Errorf("auth_to_local rule %q produces %.200q, which still contains / or @", r.text, user)
 	}
 	if user == "" {
-		return "", false, fmt.Errorf("auth_to_local rule %q makes an empty name", r.text)
+		return "", false, fmt.Errorf("auth_to_local rule %q produces an empty name", r.text)
 	}
 	if r.lower {
 		user = javaregexp.ToLower(user)

@@ -23,7 +23,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	}
 	table := new(keytab.Keytab)
 	if err := table.Unmarshal(keytabData); err != nil {
-		return errors.New("the key table is malformed")
+		return errors.New("the keytab is malformed")
 	}
 	newestOnly(table, m.service)
 	name := types.NewPrincipalName(1, m.service.withoutRealm())

@@ -31,9 +31,9 @@ func (m *Mechanism) WatchKeytab(ctx context.Context, path string, interval time.
 		}
 		inUse = digest
 		if err := m.SetKeytab(data); err != nil {
-			logger.Error("the key table changed and is not good; the old keys stay in use", "keyTab", path, "err", err)
+			logger.Error("the changed keytab is invalid; the old keys stay in use", "keyTab", path, "err", err)
 			continue
 		}
-		logger.Info("key table reloaded", "keyTab", path, "kvno", m.KeyVersion())
+		logger.Info("keytab reloaded", "keyTab", path, "kvno", m.KeyVersion())
 	}
 }

@@ -77,7 +77,7 @@ func LoadDevCA(pair PEMPair, now func() time.Time) (*DevCA, error) {
 	key, ok := store.Keys[0].Key.(*ecdsa.PrivateKey)
 	cert := store.Keys[0].Chain[0]
 	if !ok || !cert.IsCA {
-		return nil, errors.New("this is no authority that NewDevCA made")
+		return nil, errors.New("this CA was not created by NewDevCA")
 	}
 	if now == nil {
 		now = time.Now

@@ -23,7 +23,7 @@ const (
 // oidJavaKeyProtector names the encryption of keys in JKS.
 var oidJavaKeyProtector = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 42, 2, 17, 1, 1}
 
-var errTruncated = errors.New("the store ends too early")
+var errTruncated = errors.New("the store is truncated")
 
 // parseJKS reads Java's own format. All numbers are big-endian:
 //
@@ -56,7 +56,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 				return nil, r.err
 			}
 			if unreadable != nil {
-				out.Skipped = append(out.Skipped, fmt.Sprintf("key %q: a certificate of it %v", alias, unreadable))
+				out.Skipped = append(out.Skipped, fmt.Sprintf("key %q: one of its certificates %v", alias, unreadable))
 				continue
 			}
 			key, err := openJKSKey(sealed, passwords.key())
@@ -71,14 +71,14 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 			}
 			out.addTrusted(alias, c, err)
 		default:
-			return nil, fmt.Errorf("entry of kind %d", tag)
+			return nil, fmt.Errorf("unknown entry type %d", tag)
 		}
 	}
 	if r.err != nil {
 		return nil, r.err
 	}
 	if len(r.rest) > 0 {
-		return nil, errors.New("there is something behind the last entry")
+		return nil, errors.New("unexpected data after the last entry")
 	}
 	return out, nil
 }
@@ -118,7 +118,7 @@ func openJKSKey(sealed []byte, password string) ([]byte, error) {
 		return nil, errors.New("the key is malformed")
 	}
 	if !info.Algorithm.Algorithm.Equal(oidJavaKeyProtector) {
-		return nil, fmt.Errorf("the key is encrypted by %v", info.Algorithm.Algorithm)
+		return nil, fmt.Errorf("the key is encrypted with the unsupported algorithm %v", info.Algorithm.Algorithm)
 	}
 	data := info.Data
 	if len(data) < 2*sha1.Size {
@@ -177,7 +177,7 @@ func (r *jksReader) text() string {
 func (r *jksReader) certificate() (*x509.Certificate, error) {
 	if r.version == 2 {
 		if kind := r.text(); r.err == nil && kind != "X.509" {
-			r.err = fmt.Errorf("a certificate of type %.40q", kind)
+			r.err = fmt.Errorf("unsupported certificate type %.40q", kind)
 		}
 	}
 	der := r.bytes(int(r.uint32()))

@@ -33,7 +33,7 @@ func versionsOf(enabled []string, protocol string) (lowest, highest uint16, warn
 		}
 	}
 	if len(unknown) == len(enabled) {
-		return 0, 0, nil, fmt.Errorf("ssl.enabled.protocols: %s: there are TLSv1.2, TLSv1.3, and on request TLSv1, TLSv1.1", strings.Join(unknown, ", "))
+		return 0, 0, nil, fmt.Errorf("ssl.enabled.protocols: %s: not supported; use TLSv1.2 or TLSv1.3 (TLSv1 and TLSv1.1 can also be enabled)", strings.Join(unknown, ", "))
 	}
 	if len(unknown) > 0 {
 		warnings = append(warnings, fmt.Sprintf("ssl.enabled.protocols: %s: not supported, and left out", strings.Join(unknown, ", ")))
@@ -57,7 +57,7 @@ func versionsOf(enabled []string, protocol string) (lowest, highest uint16, warn
 		}
 	}
 	if highest == 0 {
-		return 0, 0, nil, fmt.Errorf("ssl.protocol=%s leaves nothing of ssl.enabled.protocols", protocol)
+		return 0, 0, nil, fmt.Errorf("ssl.protocol=%s excludes every version in ssl.enabled.protocols", protocol)
 	}
 	return lowest, highest, warnings, nil
 }
@@ -99,7 +99,7 @@ func suitesOf(names []string, lowest, highest uint16) (ids []uint16, newLowest, 
 		}
 	}
 	if old+modern == 0 {
-		return nil, 0, 0, nil, fmt.Errorf("ssl.cipher.suites: %s: not supported; there are %s", strings.Join(missing, ", "), strings.Join(suiteNames(), ", "))
+		return nil, 0, 0, nil, fmt.Errorf("ssl.cipher.suites: %s: not supported; the supported suites are %s", strings.Join(missing, ", "), strings.Join(suiteNames(), ", "))
 	}
 	if len(missing) > 0 {
 		warnings = append(warnings, fmt.Sprintf("ssl.cipher.suites: %s: not supported, and left out", strings.Join(missing, ", ")))
@@ -110,7 +110,7 @@ func suitesOf(names []string, lowest, highest uint16) (ids []uint16, newLowest, 
 	case old == 0:
 		lowest = max(lowest, tls.VersionTLS13)
 	case modern < len(tls13Suites()):
-		warnings = append(warnings, "all cipher suites of TLS 1.3 are on: they cannot be chosen from")
+		warnings = append(warnings, "all TLS 1.3 cipher suites are enabled: they cannot be selected individually")
 	}
 	if lowest > highest {
 		return nil, 0, 0, nil, fmt.Errorf("ssl.cipher.suites has no suite for the protocols that are enabled")

@@ -157,7 +157,7 @@ func clientAuthOf(value string) (tls.ClientAuthType, error) {
 	case "required":
 		return tls.RequireAndVerifyClientCert, nil
 	}
-	return 0, fmt.Errorf("ssl.client.auth: %q is none of none, requested, required", value)
+	return 0, fmt.Errorf("ssl.client.auth: %q is not one of none, requested, required", value)
 }
 
 // material is the result of loading the options and their files once. It is immutable.
@@ -181,7 +181,7 @@ func (o *Options) load() (*material, error) {
 		m.warnings = append(m.warnings, fmt.Sprintf("ssl.keystore.type is %s, the store is %s and read as such", o.KeystoreType, keystore.Format))
 	}
 	if len(m.keys) > 1 {
-		m.warnings = append(m.warnings, fmt.Sprintf("the key store holds %d keys; clients that name no host get %q", len(m.keys), m.keys[0].Alias))
+		m.warnings = append(m.warnings, fmt.Sprintf("the key store holds %d keys; clients that send no server name (SNI) get %q", len(m.keys), m.keys[0].Alias))
 	}
 	truststore, err := o.readTruststore()
 	if err != nil {

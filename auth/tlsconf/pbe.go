@@ -160,7 +160,7 @@ func derivePBKDF2(kdf pkix.AlgorithmIdentifier, password string, size int) ([]by
 		size = p.KeySize
 	}
 	if p.Iterations < 1 || p.Iterations > maxIterations || size < 1 || size > 1024 || p.KeySize != 0 && p.KeySize != size {
-		return nil, errors.New("PBKDF2 asks for too much, or for nothing")
+		return nil, errors.New("the PBKDF2 iteration count or key size is out of range")
 	}
 	return pbkdf2.Key(prf, password, p.Salt, p.Iterations, size)
 }
@@ -210,7 +210,7 @@ func decryptCBC(newCipher func([]byte) (cipher.Block, error), key, iv, data []by
 // initialization vectors, 3 for MACs.
 func pkcs12Derive(newHash func() hash.Hash, id byte, password string, salt []byte, iterations, size int) ([]byte, error) {
 	if iterations < 1 || iterations > maxIterations || len(salt) > 4096 {
-		return nil, errors.New("the key derivation asks for too much, or for nothing")
+		return nil, errors.New("the parameters of the key derivation are out of range")
 	}
 	h := newHash()
 	v, u := h.BlockSize(), h.Size()

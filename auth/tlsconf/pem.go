@@ -109,7 +109,7 @@ func parsePrivateKey(der []byte) (crypto.Signer, error) {
 		if ec, err := x509.ParseECPrivateKey(der); err == nil {
 			return ec, nil
 		}
-		return nil, errors.New("the private key is of no kind that TLS uses here: RSA, EC or Ed25519 in PKCS#8")
+		return nil, errors.New("unsupported private key type: expected RSA, EC or Ed25519 in PKCS#8")
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {

@@ -104,7 +104,7 @@ func parsePKCS12(data []byte, passwords Passwords) (*Store, error) {
 func unmarshal(data []byte, into any) error {
 	rest, err := asn1.Unmarshal(data, into)
 	if err == nil && len(rest) > 0 {
-		err = errors.New("there is something behind the end")
+		err = errors.New("unexpected trailing data")
 	}
 	return err
 }

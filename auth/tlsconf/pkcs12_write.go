@@ -31,7 +31,7 @@ func (p PEMPair) PKCS12(alias, password string) ([]byte, error) {
 		return nil, err
 	}
 	if len(content.keys) != 1 || len(content.certs) == 0 {
-		return nil, errors.New("not one key with its certificates")
+		return nil, errors.New("expected exactly one key with its certificates")
 	}
 	chain, err := content.chain()
 	if err != nil {

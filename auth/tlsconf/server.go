@@ -117,7 +117,7 @@ func (s *Server) Watch(ctx context.Context, interval time.Duration, logger *slog
 		}
 		switch changed, err := s.Reload(); {
 		case err != nil:
-			logger.Error("TLS files changed and are not good; the old ones stay in use", "err", err)
+			logger.Error("the changed TLS files are invalid; the old ones stay in use", "err", err)
 		case changed:
 			logger.Info("TLS files reloaded", "expires", s.NextExpiry())
 		}
@@ -148,7 +148,7 @@ func (o *Options) digest() [sha256.Size]byte {
 // options allow it), or would add or remove the trust store. Kafka has the same rules.
 func (o *Options) mayReplace(before, after *material) error {
 	if (before.trusted == nil) != (after.trusted == nil) {
-		return errors.New("a trust store may neither appear nor vanish")
+		return errors.New("a trust store cannot be added or removed while the broker runs")
 	}
 	for _, old := range before.keys {
 		i := slices.IndexFunc(after.keys, func(k KeyEntry) bool { return k.Alias == old.Alias })

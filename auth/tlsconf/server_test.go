@@ -406,7 +406,7 @@ func TestWatchTakesWhatHasSettled(t *testing.T) {
 		f.set("key", longPair.Joined()[:100])
 		look()
 		look()
-		if !s.NextExpiry().Equal(before) || strings.Count(log.String(), "not good") != 1 {
+		if !s.NextExpiry().Equal(before) || strings.Count(log.String(), "TLS files are invalid") != 1 {
 			t.Fatalf("%v\n%s", s.NextExpiry(), log.String())
 		}
 		f.set("key", longPair.Joined())

@@ -70,7 +70,7 @@ func ParseStore(data []byte, passwords Passwords) (*Store, error) {
 	var err error
 	switch {
 	case len(data) > storeMaxBytes:
-		return nil, fmt.Errorf("a store of %d bytes", len(data))
+		return nil, fmt.Errorf("the store is too large: %d bytes", len(data))
 	case len(data) >= 4 && binary.BigEndian.Uint32(data) == jksMagic:
 		s, err = parseJKS(data, passwords)
 	case len(data) >= 4 && binary.BigEndian.Uint32(data) == jceksMagic:

@@ -58,7 +58,7 @@ func timed(w http.ResponseWriter, r *http.Request, seconds int, start func() err
 	if s := r.URL.Query().Get("seconds"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 || n > maxProfileSeconds {
-			http.Error(w, fmt.Sprintf("seconds is 1 to %d", maxProfileSeconds), http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("seconds must be between 1 and %d", maxProfileSeconds), http.StatusBadRequest)
 			return
 		}
 		seconds = n

@@ -84,7 +84,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if addr, ok := netip.AddrFromSlice(listener.Addr().(*net.TCPAddr).IP); ok && addr.Unmap().IsLoopback() {
 		s.loopback = true
 	} else {
-		logger.Warn("The administration port asks for no password and is open to other machines", "address", s.Address())
+		logger.Warn("The administration port has no authentication and is open to other machines", "address", s.Address())
 	}
 	go func() {
 		if err := s.server.Serve(limit(listener)); !errors.Is(err, http.ErrServerClosed) {
@@ -154,7 +154,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		if !isPublic(r.URL.Path) && !s.isLocal(r) {
-			http.Error(w, "only this machine may ask for that: connect to localhost there, by ssh or kubectl port-forward for example", http.StatusForbidden)
+			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
 			return
 		}
 		if c, ok := r.Context().Value(connectionKey{}).(*connection); ok {

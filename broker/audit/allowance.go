@@ -15,7 +15,7 @@ const (
 )
 
 // ErrTooMany says that an event was not written because its client has used up its allowance.
-var ErrTooMany = errors.New("too many requests without a right for the audit log")
+var ErrTooMany = errors.New("too many unauthorized requests from this client for the audit log")
 
 // source is a client, and a kind of event for which it has an allowance.
 type source struct {

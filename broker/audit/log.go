@@ -92,7 +92,7 @@ func (l *Log) Record(e Event) error {
 		}
 		return nil
 	case <-late.C:
-		return fmt.Errorf("an audit event is not written after %v", storePatience)
+		return fmt.Errorf("an audit event was not written within %v", storePatience)
 	}
 }
 

@@ -312,7 +312,7 @@ func (b *Broker) stop() error {
 type testWriter struct{ t testing.TB }
 
 func (w testWriter) Write(p []byte) (int, error) {
-	if bytes.Contains(p, []byte("an authorization that its row does not list")) {
+	if bytes.Contains(p, []byte("a permission that its entry in the API table does not list")) {
 		w.t.Errorf("broker: %s", p)
 		return len(p), nil
 	}

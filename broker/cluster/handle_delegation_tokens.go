@@ -85,7 +85,7 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 		IssueTimestampMs: now, MaxTimestampMs: addMs(now, lifetime)}
 	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMs(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
 	if !hasRoomForToken(h.Image(), &t) {
-		h.Logger.Warn("refused a delegation token: those of its requester take too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
+		h.Logger.Warn("refused a delegation token: the requester's tokens use too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
 		fail(protocol.ErrPolicyViolation, 0)
 		return
 	}

@@ -100,7 +100,7 @@ func (h *Handlers) HandleUnregisterBroker(r *server.Request) {
 	case !h.Authorize(r, acl.Alter, acl.Cluster()):
 		err = protocol.ErrClusterAuthorizationFailed
 	case req.BrokerID == h.NodeID:
-		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is running: it answers this request.", req.BrokerID)
+		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
 	default:
 		if err = h.Metadata.UnregisterBroker(r.Context(), req.BrokerID); err == nil {
 			err = forgetDrained(r.Context(), h.Metadata, req.BrokerID)

@@ -87,7 +87,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 				logger = logger.With("drained", drained, "toUseDrained", metadata.UndrainCommand)
 			}
 			if code == protocol.ErrInvalidReplicationFactor && key != "" {
-				logger.Warn("An internal topic waits for more brokers; clients that need it are answered COORDINATOR_NOT_AVAILABLE",
+				logger.Warn("An internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
 					"topic", name, "brokers", hostCount(image), key, wanted)
 			} else {
 				logger.Warn("Cannot create an internal topic", "topic", name, "err", code)
@@ -103,7 +103,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 		return code
 	}
 	if lowered {
-		h.Logger.Info("An internal topic has one replica, because this broker is alone. With more brokers, give it more by barnabas cluster reassign",
+		h.Logger.Info("An internal topic has one replica, because this is the only broker. After adding brokers, add replicas with barnabas cluster reassign",
 			"topic", name, key, wanted)
 	}
 	// The partitions are empty, so the coordinator loads them at once. It is better to wait for that than to send an error:

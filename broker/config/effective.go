@@ -12,7 +12,7 @@ func (c *Config) NotesAlone() (notes []Note) {
 		if n := c.long(key); n > 1 && c.IsSet(key) {
 			s, _ := c.lookup(key)
 			notes = append(notes, Note{Kind: NoteClamped, Setting: s,
-				Message: fmt.Sprintf("is %d, and this broker is alone: the topic is created with 1 replica. With more brokers, raise it by a reassignment", n)})
+				Message: fmt.Sprintf("is %d, but this is the only broker: the topic is created with 1 replica. After adding brokers, add replicas by a reassignment", n)})
 		}
 	}
 	return notes

@@ -40,7 +40,7 @@ func ParseJAASConfig(value string) (JAASEntry, error) {
 	p.next()
 	e, err := p.entry()
 	if err == nil && p.token.kind != jaasEOF {
-		err = p.fail("only one login module is allowed, and nothing behind its ;")
+		err = p.fail("only one login module is allowed, and nothing may follow its ;")
 	}
 	if err == nil {
 		err = p.lex.err
@@ -77,7 +77,7 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 		}
 		seen[name] = true
 		if p.next(); !p.is('{') {
-			return nil, p.fail("expected { behind section " + name)
+			return nil, p.fail("expected { after section " + name)
 		}
 		p.next()
 		for !p.is('}') {
@@ -88,7 +88,7 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 			file[name] = append(file[name], e)
 		}
 		if p.next(); !p.is(';') {
-			return nil, p.fail("expected ; behind } of section " + name)
+			return nil, p.fail("expected ; after } of section " + name)
 		}
 		p.next()
 	}
@@ -128,10 +128,10 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 	e.Flag = strings.ToLower(p.token.text)
 	switch {
 	case p.token.kind != jaasWord && p.token.kind != jaasQuoted:
-		return JAASEntry{}, p.fail("expected a control flag behind the login module")
+		return JAASEntry{}, p.fail("expected a control flag after the login module")
 	case e.Flag != "required" && e.Flag != "requisite" && e.Flag != "sufficient" && e.Flag != "optional":
 		// Do not quote the word: it may be part of a password.
-		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional behind the login module")
+		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional after the login module")
 	}
 	p.next()
 	for !p.is(';') {
@@ -152,7 +152,7 @@ func (p *jaasParser) option() (JAASOption, error) {
 	o := JAASOption{Name: p.token.text}
 	if p.next(); !p.is('=') {
 		// Do not quote the word: it may be part of a password.
-		return JAASOption{}, p.fail("expected = behind the name of an option: put values with blanks in double quotes")
+		return JAASOption{}, p.fail("expected = after the name of an option: put values with spaces in double quotes")
 	}
 	p.next()
 	if p.token.kind != jaasWord && p.token.kind != jaasQuoted {
@@ -313,7 +313,7 @@ func (l *jaasLexer) quoted(quote byte) string {
 			l.pos++
 			return b.String()
 		case c == '\n' || c == '\r':
-			l.err = fmt.Errorf("JAAS line %d: a quoted string ends with its line", l.line+1)
+			l.err = fmt.Errorf("JAAS line %d: a quoted string is not closed at the end of the line", l.line+1)
 			return ""
 		case c == '\\' && l.pos+1 < len(l.text):
 			l.pos++

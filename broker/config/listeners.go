@@ -116,7 +116,7 @@ func parseEndpoints(value string) ([]endpoint, error) {
 	for i, e := range list {
 		for _, other := range list[:i] {
 			if e.name == other.name {
-				return nil, fmt.Errorf("each listener must have a different name, %s is there twice", e.name)
+				return nil, fmt.Errorf("each listener must have a different name, %s appears twice", e.name)
 			}
 		}
 	}
@@ -162,10 +162,10 @@ func parseProtocolMap(value string) (map[string]SecurityProtocol, error) {
 		}
 		p, ok := parseSecurityProtocol(trim(protocol))
 		if !ok {
-			return nil, fmt.Errorf("%s is no security protocol", trim(protocol))
+			return nil, fmt.Errorf("%s is not a security protocol", trim(protocol))
 		}
 		if _, twice := m[name]; twice {
-			return nil, fmt.Errorf("listener %s is there twice", name)
+			return nil, fmt.Errorf("listener %s appears twice", name)
 		}
 		m[name] = p
 	}
@@ -202,7 +202,7 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 		}
 	}
 	if port, twice := samePortTwice(bound); twice {
-		fail("listeners", "each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address, %d is there twice", port)
+		fail("listeners", "each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address, %d appears twice", port)
 	}
 	if !r.readProtocols(bound) {
 		return nil
@@ -389,7 +389,7 @@ func (r *listenerRules) checkAdvertisedHosts(list Listeners, key string) {
 			continue
 		}
 		if key == "listeners" {
-			r.fail(key, "%s binds 0.0.0.0, which clients cannot connect to: write the host as nothing (%s://:%d) to bind all interfaces, or set advertised.listeners to a routable address",
+			r.fail(key, "%s binds 0.0.0.0, which clients cannot connect to: leave the host empty (%s://:%d) to bind all interfaces, or set advertised.listeners to a routable address",
 				l.Name, l.Name, l.Port)
 		} else {
 			r.fail(key, "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address")

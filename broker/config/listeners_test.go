@@ -20,7 +20,7 @@ func TestWhatApacheRefusesToStartWith(t *testing.T) {
 		{"blank name", "listeners=://h:9092", "listeners", "empty"},
 		{"empty list", "listeners=", "listeners", "no listener"},
 		{"name not in the map", "listeners=FOO://:9092", "listeners", "no security protocol defined for listener FOO"},
-		{"map value no protocol", "listener.security.protocol.map=A:B", "listener.security.protocol.map", "no security protocol"},
+		{"map value no protocol", "listener.security.protocol.map=A:B", "listener.security.protocol.map", "not a security protocol"},
 		{"map entry without colon", "listener.security.protocol.map=A", "listener.security.protocol.map", "listenerName:securityProtocol"},
 		{"map name twice", "listener.security.protocol.map=A:SSL,A:PLAINTEXT", "listener.security.protocol.map", "twice"},
 		{"same name twice", "listeners=PLAINTEXT://:1,PLAINTEXT://:2", "listeners", "different name"},
@@ -53,7 +53,7 @@ func TestWhatApacheRefusesToStartWith(t *testing.T) {
 		{"session timeouts crossed", "group.min.session.timeout.ms=9000\ngroup.max.session.timeout.ms=8000", "group.min.session.timeout.ms", "less than or equal"},
 		{"fetch wait past lag", "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms", "replica.lag.time.max.ms"},
 		{"no classic groups", "group.coordinator.rebalance.protocols=consumer", "group.coordinator.rebalance.protocols", "classic"},
-		{"TLS, for now", "listeners=SSL://:9093\nsecurity.inter.broker.protocol=SSL", "listeners", "will not be opened without"},
+		{"TLS, for now", "listeners=SSL://:9093\nsecurity.inter.broker.protocol=SSL", "listeners", "so it cannot be opened"},
 		{"somebody's authorizer", "authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer", "authorizer.class.name", "cannot run the class"},
 		{"tiered storage", "remote.log.storage.system.enable=true", "remote.log.storage.system.enable", "cannot do this yet"},
 	} {

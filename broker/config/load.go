@@ -183,7 +183,7 @@ func (l *loader) collect() error {
 func (l *loader) set(s Setting) {
 	s.Value, s.Source = trim(s.Value), kmsg.ConfigSourceStaticBrokerConfig
 	if old, ok := l.c.static[s.Name]; ok && old.Line > 0 && s.Line > 0 && old.Value != s.Value {
-		l.note(NoteDuplicate, s, "line %d sets it too; this later line counts", old.Line)
+		l.note(NoteDuplicate, s, "line %d sets it too; this later line takes effect", old.Line)
 	}
 	l.c.static[s.Name] = s
 }
@@ -272,7 +272,7 @@ func (k *Key) unsets(value string) bool {
 func (k *Key) refuses(value string) string {
 	switch {
 	case k.RefuseTrue && strings.EqualFold(value, "true"):
-		return "Barnabas cannot do this yet, and starting without it would mislead"
+		return "Barnabas cannot do this yet, and ignoring the setting would be misleading"
 	case k.RefuseSet && value != "":
 		for _, v := range SplitCSV(value) {
 			if !slices.Contains(k.Known, v) {

@@ -60,15 +60,15 @@ func (c *Config) Weaknesses() []Weakness {
 		add(false, "allow.everyone.if.no.acl.found", "every user may do everything with a resource that no ACL names, such as a new topic")
 	}
 	if a.DryRun {
-		add(false, "barnabas.acl.dry.run", "ACLs ARE NOT IN FORCE: what they refuse is reported and let pass")
+		add(false, "barnabas.acl.dry.run", "ACLs ARE NOT IN FORCE: requests that they deny are logged but allowed")
 	}
 	for _, user := range strings.Split(a.SuperUsers, ";") {
 		if user = strings.TrimSpace(user); user == "User:ANONYMOUS" || user == "User:*" {
-			add(allLocal, "super.users", "%s is a super user, and clients that prove nothing may do everything", user)
+			add(allLocal, "super.users", "%s is a super user, so unauthenticated clients may do everything", user)
 		}
 	}
 	if host, _, err := net.SplitHostPort(c.broker.AdminListener); err == nil && !isLoopback(host) {
-		add(false, "barnabas.admin.listener", "the administration port asks for no password and is open to other machines; barnabas.metrics.listener has metrics behind a login")
+		add(false, "barnabas.admin.listener", "the administration port has no authentication and is open to other machines; barnabas.metrics.listener serves metrics with authentication")
 	}
 	return list
 }
@@ -77,7 +77,7 @@ func (c *Config) Weaknesses() []Weakness {
 func (c *Config) weakHTTP(key string, l *Listener, add func(local bool, key, format string, args ...any)) {
 	local, at := isLoopback(l.Host), net.JoinHostPort(l.Host, strconv.Itoa(l.Port))
 	if l.Protocol == Plaintext {
-		add(local, key, "the HTTP listener (%s) does not encrypt: passwords go over the network as they are", at)
+		add(local, key, "the HTTP listener (%s) does not encrypt: passwords are sent in clear text", at)
 	} else {
 		c.weakTLS(l, l.Name+" ("+at+")", func(key, format string, args ...any) { add(local, key, format, args...) })
 	}
@@ -109,7 +109,7 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 	case Plaintext:
 		add(local, key, "without it every program that reaches the controller listener %s can read and change all metadata", l.Name)
 	case SaslPlaintext:
-		add(local, key, "without it the controller listener %s does not encrypt: all metadata can be read and changed on its way, and with PLAIN the nodes' passwords", l.Name)
+		add(local, key, "without it the controller listener %s does not encrypt: all metadata can be read and changed in transit, and with PLAIN so can the nodes' passwords", l.Name)
 	}
 }
 
@@ -133,9 +133,9 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 	optional := c.ListenerSwitch(l.Name, "barnabas.tls.optional.enable")
 	switch l.Protocol {
 	case Plaintext:
-		add("listeners", "listener %s asks nobody who they are, and what goes over it can be read and changed", at)
+		add("listeners", "listener %s does not authenticate clients, and its traffic can be read and changed in transit", at)
 		if m, ok := c.ListenerValue(l.Name, "", "barnabas.address.principals"); ok && m != "" {
-			add(key("barnabas.address.principals"), "listener %s takes an address for an identity", at)
+			add(key("barnabas.address.principals"), "listener %s identifies clients by their IP address", at)
 		}
 		return false
 	case SSL:
@@ -145,9 +145,9 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 		}
 	case SaslPlaintext:
 		authenticates = true
-		add("listeners", "listener %s does not encrypt: what goes over it can be read and changed", at)
+		add("listeners", "listener %s does not encrypt: its traffic can be read and changed in transit", at)
 		if slices.Contains(SplitCSV(value("sasl.enabled.mechanisms")), "PLAIN") {
-			add(key("sasl.enabled.mechanisms"), "on listener %s passwords go over the network as they are (PLAIN without TLS)", at)
+			add(key("sasl.enabled.mechanisms"), "on listener %s passwords are sent in clear text (PLAIN without TLS)", at)
 		}
 	case SaslSSL:
 		authenticates = true
@@ -192,7 +192,7 @@ func (c *Config) weakTLS(l *Listener, at string, add func(key, format string, ar
 		auth = "none"
 	}
 	if auth != "" && auth != "none" && value("ssl.truststore.location") == "" && value("ssl.truststore.certificates") == "" {
-		add(key("ssl.truststore.location"), "listener %s takes client certificates of every authority that this machine trusts, all public ones among them", at)
+		add(key("ssl.truststore.location"), "listener %s accepts client certificates from every CA that this machine trusts, including all public CAs", at)
 	}
 }
 
@@ -202,7 +202,7 @@ func (c *Config) weakBearer(l *Listener, at string, add func(key, format string,
 		return v
 	}
 	if c.ListenerSwitch(l.Name, "barnabas.oauthbearer.unsecured.allowed") {
-		add("barnabas.oauthbearer.unsecured.allowed", "listener %s may take tokens that nobody signed: anybody can be anybody", at)
+		add("barnabas.oauthbearer.unsecured.allowed", "listener %s may accept unsigned tokens, so a client can claim to be any user", at)
 	}
 	for _, claim := range []string{"audience", "issuer"} {
 		if value("expected."+claim) == "" && strings.EqualFold(value("allow.unverified."+claim), "true") {
@@ -210,7 +210,7 @@ func (c *Config) weakBearer(l *Listener, at string, add func(key, format string,
 		}
 	}
 	if url := value("jwks.endpoint.url"); strings.HasPrefix(strings.ToLower(url), "http://") {
-		add("sasl.oauthbearer.jwks.endpoint.url", "listener %s fetches the keys that tokens are checked with without TLS", at)
+		add("sasl.oauthbearer.jwks.endpoint.url", "listener %s fetches the token verification keys without TLS", at)
 	}
 }
 

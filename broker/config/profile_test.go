@@ -33,12 +33,12 @@ func TestEachWeaknessNamesItsKeyAndStrictRefusesIt(t *testing.T) {
 		override, key, text string
 		more                string
 	}{
-		{"listeners=SSL://:9093,PLAINTEXT://:9092", "listeners", "listener PLAINTEXT (:9092) asks nobody", ""},
+		{"listeners=SSL://:9093,PLAINTEXT://:9092", "listeners", "listener PLAINTEXT (:9092) does not authenticate clients", ""},
 		{"listeners=SSL://:9093,SASL_PLAINTEXT://:9092", "listeners", "does not encrypt", "sasl.enabled.mechanisms=SCRAM-SHA-512"},
-		{"listeners=SSL://:9093,SASL_PLAINTEXT://:9092", "sasl.enabled.mechanisms", "passwords go over the network", ""},
+		{"listeners=SSL://:9093,SASL_PLAINTEXT://:9092", "sasl.enabled.mechanisms", "passwords are sent in clear text", ""},
 		{"ssl.client.auth=requested", "ssl.client.auth", "does not require a certificate", ""},
 		{"listener.name.ssl.ssl.client.auth=none", "listener.name.ssl.ssl.client.auth", "does not require a certificate", ""},
-		{"ssl.truststore.location=", "ssl.truststore.location", "every authority that this machine trusts", ""},
+		{"ssl.truststore.location=", "ssl.truststore.location", "every CA that this machine trusts", ""},
 		{"ssl.enabled.protocols=TLSv1.1,TLSv1.2,TLSv1.3", "ssl.enabled.protocols", "allows TLSv1.1", ""},
 		{"ssl.cipher.suites=TLS_RSA_WITH_AES_128_GCM_SHA256", "ssl.cipher.suites", "TLS_RSA_WITH", ""},
 		{"authorizer.class.name=", "authorizer.class.name", "no authorizer", ""},
@@ -50,12 +50,12 @@ func TestEachWeaknessNamesItsKeyAndStrictRefusesIt(t *testing.T) {
 		{"barnabas.console.listener=HTTPS://:9645", "barnabas.console.listener", "not logged in", "listener.name.console.barnabas.sasl.anonymous.enable=true"},
 		{"barnabas.metrics.listener=HTTP://:9646", "barnabas.metrics.listener", "does not encrypt", ""},
 		{"sasl.oauthbearer.jwks.endpoint.url=http://issuer/keys", "sasl.oauthbearer.jwks.endpoint.url", "without TLS", "sasl.enabled.mechanisms=OAUTHBEARER"},
-		{"barnabas.oauthbearer.unsecured.allowed=true", "barnabas.oauthbearer.unsecured.allowed", "nobody signed", "sasl.enabled.mechanisms=OAUTHBEARER"},
+		{"barnabas.oauthbearer.unsecured.allowed=true", "barnabas.oauthbearer.unsecured.allowed", "unsigned tokens", "sasl.enabled.mechanisms=OAUTHBEARER"},
 		{"barnabas.sasl.anonymous.enable=true", "barnabas.sasl.anonymous.enable", "not logged in", ""},
 		{"listener.name.sasl_ssl.barnabas.tls.optional.enable=true", "listener.name.sasl_ssl.barnabas.tls.optional.enable", "without TLS", ""},
 		{"listener.name.sasl_ssl.barnabas.tls.optional.enable=TRUE", "listener.name.sasl_ssl.barnabas.tls.optional.enable", "without TLS", ""},
 		{"barnabas.sasl.anonymous.enable=True", "barnabas.sasl.anonymous.enable", "not logged in", ""},
-		{"barnabas.oauthbearer.unsecured.allowed= TRUE ", "barnabas.oauthbearer.unsecured.allowed", "nobody signed", "sasl.enabled.mechanisms=OAUTHBEARER"},
+		{"barnabas.oauthbearer.unsecured.allowed= TRUE ", "barnabas.oauthbearer.unsecured.allowed", "unsigned tokens", "sasl.enabled.mechanisms=OAUTHBEARER"},
 	} {
 		overrides := []string{tt.override}
 		if tt.more != "" {
@@ -114,7 +114,7 @@ func TestStrictLooksAtTLSOfHTTPListeners(t *testing.T) {
 		found := weaknesses(t, listener+"=HTTPS://:8443", "listeners=SASL_SSL://:9094", "security.inter.broker.protocol=SASL_SSL",
 			"sasl.mechanism.inter.broker.protocol=PLAIN", "ssl.truststore.location=",
 			"ssl.enabled.protocols=TLSv1.1,TLSv1.2", "listener.name.sasl_ssl.ssl.enabled.protocols=TLSv1.3")
-		for _, text := range []string{"every authority that this machine trusts", "allows TLSv1.1"} {
+		for _, text := range []string{"every CA that this machine trusts", "allows TLSv1.1"} {
 			if !slices.ContainsFunc(found, func(w Weakness) bool { return strings.Contains(w.Text, text) }) {
 				t.Errorf("%s: %+v, want %s", listener, found, text)
 			}

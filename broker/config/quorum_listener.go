@@ -72,7 +72,7 @@ func (l *loader) checkQuorum() {
 		l.failKey("controller.quorum.voters", "names other nodes: node.id must say which of them this one is")
 	case c.followsQuorum():
 	case c.text("barnabas.cluster.secret") == "":
-		l.failKey("controller.quorum.voters", "names other nodes, and barnabas.cluster.secret is not set. Give all nodes the same one, which `openssl rand -hex 32` makes, or name a controller listener in controller.listener.names")
+		l.failKey("controller.quorum.voters", "names other nodes, and barnabas.cluster.secret is not set. Give all nodes the same secret (`openssl rand -hex 32` generates one), or name a controller listener in controller.listener.names")
 	default:
 		if bound, err := parseEndpoints(c.listenersValue()); err == nil && len(bound) == 1 && bound[0].port == port {
 			l.failKey("controller.quorum.voters", "gives this node port %d, where clients connect. Controllers need a port of their own, such as 9093", port)

@@ -53,7 +53,7 @@ func (l *loader) checkIdentity() {
 		l.failKey("node.id", "must be the same as broker.id, which is %d", broker)
 	}
 	if node < -1 || broker < -1 {
-		l.failKey(map[bool]string{true: "node.id", false: "broker.id"}[node < -1], "an id is 0 or more, or -1 for not given")
+		l.failKey(map[bool]string{true: "node.id", false: "broker.id"}[node < -1], "an id must be 0 or more, or -1 for unset")
 	}
 	roles := c.list("process.roles")
 	if len(roles) == 0 {
@@ -84,7 +84,7 @@ func (l *loader) checkKRaft(roles []string) {
 	c := l.c
 	for i, r := range roles {
 		if slices.Contains(roles[:i], r) {
-			l.failKey("process.roles", "role %s is there twice", r)
+			l.failKey("process.roles", "role %s appears twice", r)
 		}
 	}
 	id := c.nodeID()
@@ -167,7 +167,7 @@ func (l *loader) checkListeners() {
 	}
 	for _, s := range list {
 		if s.Protocol != Plaintext {
-			l.failKey("listeners", "listener %s asks for %s, which this release does not have; it will not be opened without", s.Name, s.Protocol)
+			l.failKey("listeners", "listener %s uses %s, which this release does not support, so it cannot be opened", s.Name, s.Protocol)
 		}
 	}
 }

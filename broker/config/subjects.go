@@ -45,7 +45,7 @@ func (c *Config) subjectTopics(fail func(key, format string, args ...any)) Subje
 		case reason != "":
 			fail(key, "%q names no topic: %s", entry, reason)
 		case seen[subject]:
-			fail(key, "%s is there twice", subject)
+			fail(key, "%s appears twice", subject)
 		case isPrefix:
 			s.prefixes = append(s.prefixes, subjectPrefix{prefix, topic})
 		default:

@@ -33,7 +33,7 @@ func (w *Writer) Runtime(started time.Time) {
 	w.Float(value("/memory/classes/heap/objects:bytes"))
 	w.Gauge("go_memstats_sys_bytes", "Memory mapped by the Go runtime.")
 	w.Float(value("/memory/classes/total:bytes"))
-	w.Gauge("go_gc_heap_goal_bytes", "Size of the heap at which the current garbage collection is to end.")
+	w.Gauge("go_gc_heap_goal_bytes", "Heap size target of the current garbage collection cycle.")
 	w.Float(value("/gc/heap/goal:bytes"))
 	w.Gauge("go_memstats_heap_objects", "Objects on the heap.")
 	w.Float(value("/gc/heap/objects:objects"))

@@ -91,7 +91,7 @@ func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroup
 		c.Topics, names = append(c.Topics, n), append(names, t.Name)
 	}
 	if len(faults) == 0 && h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
-		faults = append(faults, "They cannot be created: it cannot be recorded.")
+		faults = append(faults, "They cannot be created: the audit event cannot be written.")
 	}
 	if len(c.Topics) > 0 && len(faults) == 0 {
 		ctx, cancel := context.WithTimeout(h.Done, createTimeout)

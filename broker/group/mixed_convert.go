@@ -43,9 +43,9 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 	if len(g.members) > 0 {
 		switch {
 		case g.protocolType != consumerProtocolType:
-			return refuse("its members are no consumers")
+			return refuse("its members are not consumers")
 		case !c.cfg.ConsumerMigration.upgrades():
-			return refuse("group.consumer.migration.policy does not let a classic group with members change")
+			return refuse("group.consumer.migration.policy does not allow upgrading a classic group that has members")
 		case len(g.members) >= c.cfg.ConsumerMaxSize:
 			return refuse("it has too many members to become one")
 		}

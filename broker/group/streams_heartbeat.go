@@ -82,7 +82,7 @@ func checkStreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	for i := range req.Topology.Subtopologies {
 		s := &req.Topology.Subtopologies[i]
 		if contains(seen, s.SubtopologyID) {
-			return protocol.Errorf(protocol.ErrStreamsInvalidTopology, "The subtopology %s is there twice.", s.SubtopologyID)
+			return protocol.Errorf(protocol.ErrStreamsInvalidTopology, "The subtopology %s appears twice.", s.SubtopologyID)
 		}
 		seen[s.SubtopologyID] = struct{}{}
 		if len(s.SourceTopicRegex) > 0 {

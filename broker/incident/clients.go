@@ -19,7 +19,7 @@ func (w *Watch) checkFlood() []finding {
 	f := finding{key: "flood", linger: time.Minute, over: "New connections are served again"}
 	switch {
 	case p.Waiting:
-		f.cause = fmt.Sprintf("A flood of connections: new ones wait at a limit of the broker. %v has the most, %d of %d", p.Busiest, p.BusiestOpen, p.Open)
+		f.cause = fmt.Sprintf("A flood of connections: the broker is at a connection limit, so new ones wait. %v has the most, %d of %d", p.Busiest, p.BusiestOpen, p.Open)
 		f.do = fmt.Sprintf("stop the client at %v; `barnabas config set cluster max.connections.per.ip=N` limits each address", p.Busiest)
 		f.patience, f.linger = interval, 0
 	case refused >= floodRefusals:

@@ -67,16 +67,16 @@ func findInImage(image *metadata.Image) (found []finding) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		f := finding{key: fmt.Sprint("broker ", id), over: fmt.Sprintf("Broker %d is back, or has no replicas any more", id),
-			cause: fmt.Sprintf("Broker %d is gone; partitions that lack a replica for that: %d", id, missing[id]),
+			cause: fmt.Sprintf("Broker %d is gone; partitions that lack a replica as a result: %d", id, missing[id]),
 			do:    fmt.Sprintf("start it; if it is lost for good, `barnabas cluster drain %d --execute` copies its partitions to the others", id)}
 		if b := image.Broker(id); b != nil && b.InControlledShutdown {
-			f.cause, f.patience = fmt.Sprintf("Broker %d was shut down and is not back; partitions that lack a replica for that: %d", id, missing[id]), restartPatience
+			f.cause, f.patience = fmt.Sprintf("Broker %d was shut down and is not back; partitions that lack a replica as a result: %d", id, missing[id]), restartPatience
 		}
 		found = append(found, f)
 	}
 	if leaderless > 0 {
 		found = append(found, finding{key: "leaderless", over: "All partitions have a leader again",
-			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its replicas in sync, on brokers %v", leaderless, topic, partition, waitsFor),
+			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its in-sync replicas, on brokers %v", leaderless, topic, partition, waitsFor),
 			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
 				"Only if these replicas are lost for good: `%s`", commandFor("cluster elect --unclean", topic))})
 	}
@@ -89,7 +89,7 @@ func (w *Watch) checkQuorum() []finding {
 		return nil
 	}
 	return []finding{{key: "quorum", patience: electionPatience, over: "The metadata quorum has a leader again",
-		cause: "The metadata quorum is lost: this node reaches too few controllers, so no leader of a partition is elected and no topic changes",
+		cause: "The metadata quorum is lost: this node reaches too few controllers, so partition leaders cannot be elected and topics cannot be changed",
 		do:    "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 

@@ -42,7 +42,7 @@ func (w *Watch) checkCertificates(now time.Time) []finding {
 		return nil
 	}
 	which, end := fmt.Sprintf("The certificate %s of listener %s", first.Subject, first.Listener), first.NotAfter.UTC().Format(time.RFC3339)
-	const do = "replace the file of ssl.keystore.location, which needs no restart; `barnabas cert server HOST` makes a new one where that command made the old one"
+	const do = "replace the file of ssl.keystore.location, which needs no restart; if `barnabas cert server HOST` created the old certificate, run it again"
 	if now.Before(first.NotAfter) {
 		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end, do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
 	}

@@ -151,7 +151,7 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 type frameSizeError int
 
 // Error implements error.
-func (e frameSizeError) Error() string { return fmt.Sprintf("a frame of %d bytes", int(e)) }
+func (e frameSizeError) Error() string { return fmt.Sprintf("invalid frame size: %d bytes", int(e)) }
 
 // IsTooLarge reports whether a request has failed because its response is larger than the connection accepts.
 func IsTooLarge(err error) bool {

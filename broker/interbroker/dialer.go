@@ -115,7 +115,7 @@ func (c *Conn) logIn(ctx context.Context) error {
 		return err
 	}
 	if r := answer.(*kmsg.SASLHandshakeResponse); r.ErrorCode != 0 {
-		return fmt.Errorf("mechanism %s is not enabled there, but %v", c.mechanism.Name(), r.SupportedMechanisms)
+		return fmt.Errorf("mechanism %s is not enabled on the other node, which offers %v", c.mechanism.Name(), r.SupportedMechanisms)
 	}
 	session, token, err := c.mechanism.Authenticate(ctx, c.host)
 	if err != nil {

@@ -36,7 +36,7 @@ func mechanism(c *config.Config, listener string) (sasl.Mechanism, error) {
 	case auth.MechanismPlain, auth.MechanismScramSHA256, auth.MechanismScramSHA512:
 		user, password := option("username"), option("password")
 		if user == "" || password == "" {
-			return nil, fmt.Errorf("the JAAS configuration of mechanism %s has no username and password, with which this node logs in itself", name)
+			return nil, fmt.Errorf("the JAAS configuration of mechanism %s has no username and password, which this node needs to log in to other nodes", name)
 		}
 		if name == auth.MechanismPlain {
 			return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
@@ -69,7 +69,7 @@ func Kerberos(c *config.Config, service string, entries []config.JAASEntry) (sas
 		ServiceName: service, Keytab: strings.TrimPrefix(option("keyTab"), "file:"), Principal: option("principal"),
 	}
 	if o.Keytab == "" || o.Principal == "" {
-		return nil, errors.New("the Krb5LoginModule has no keyTab and principal, with which this node logs in itself")
+		return nil, errors.New("the Krb5LoginModule has no keyTab and principal, which this node needs to log in to other nodes")
 	}
 	return kerberos.NewClient(o)
 }

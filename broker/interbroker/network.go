@@ -140,7 +140,7 @@ func openStream(conn net.Conn) error {
 		return err
 	}
 	if len(response) != 6 || binary.BigEndian.Uint32(response) != 1 {
-		return errors.New("the other end is no Barnabas node")
+		return errors.New("the peer is not a Barnabas node")
 	}
 	switch code := protocol.ErrorCode(binary.BigEndian.Uint16(response[4:])); code {
 	case protocol.None:

@@ -70,11 +70,11 @@ func (d *Dialer) envelope(ctx context.Context, address string, who Represented) 
 	}
 	answer, err := c.Request(ctx, who.envelope())
 	if err != nil {
-		return nil, fmt.Errorf("%s takes no requests from this broker for its clients: %w", address, err)
+		return nil, fmt.Errorf("%s does not accept the client requests that this broker forwards: %w", address, err)
 	}
 	if code := protocol.ErrorCode(answer.(*kmsg.EnvelopeResponse).ErrorCode); code != protocol.None {
 		c.Close()
-		return nil, fmt.Errorf("%s takes no requests from this broker for its clients: %w", address, code)
+		return nil, fmt.Errorf("%s does not accept the client requests that this broker forwards: %w", address, code)
 	}
 	c.renewAt = time.Time{} // reauthenticating would attribute the requests to this broker again
 	return c, nil

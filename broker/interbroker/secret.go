@@ -61,7 +61,7 @@ func ClusterSecret(b *config.Broker) (*Secret, error) {
 // configurations.
 func NewSecret(text auth.Secret) (*Secret, error) {
 	if len(text.Reveal()) < minSecretLength {
-		return nil, fmt.Errorf("a cluster secret has %d characters or more; `openssl rand -hex 32` makes one", minSecretLength)
+		return nil, fmt.Errorf("a cluster secret must have %d characters or more; `openssl rand -hex 32` generates one", minSecretLength)
 	}
 	seed, err := hkdf.Key(sha256.New, []byte(text.Reveal()), nil, "barnabas cluster key", ed25519.SeedSize)
 	if err != nil {
@@ -134,7 +134,7 @@ func (s *Secret) Explain(err error) error {
 	case s != nil && strings.Contains(err.Error(), "remote error: tls: bad certificate"):
 		return fmt.Errorf("%w (%w)", errOtherSecret, err)
 	case s != nil && errors.As(err, &record):
-		return fmt.Errorf("the other node has no barnabas.cluster.secret, or is no node (%w)", err)
+		return fmt.Errorf("the other node has no barnabas.cluster.secret, or is not a Barnabas node (%w)", err)
 	case s == nil && errors.As(err, &frame) && frame>>8 == tlsHandshake:
 		return fmt.Errorf("the other node has a barnabas.cluster.secret, and this one has none (%w)", err)
 	}

@@ -25,7 +25,7 @@ type stream struct {
 	expiry    *time.Timer // closes the stream at expiresAt; nil if the session never expires
 }
 
-var errByToken = errors.New("a delegation token does not make a node of the cluster")
+var errByToken = errors.New("a node of the cluster cannot authenticate with a delegation token")
 
 // keep registers a stream, or returns why it may not act for the cluster. Invariant: a stream is added to n.accepted before
 // its permission is checked, so a concurrent Recheck cannot miss it.
@@ -63,7 +63,7 @@ func (n *Network) Recheck() {
 		if err := n.authorize(s); err != nil {
 			n.auditDenial(s, err)
 			s.end()
-			n.warn(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection of another node, which may no longer act for the cluster",
+			n.warn(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
 				"peer", s.raw.RemoteAddr().String(), "principal", s.principal.String(), "err", err)
 		}
 	}

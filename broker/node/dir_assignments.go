@@ -82,12 +82,12 @@ func (n *Node) AssignDirs(ctx context.Context) {
 	for some := range slices.Chunk(misplaced, dirsAssignedAtOnce) {
 		results, err := n.Metadata.AssignReplicasToDirs(ctx, metadata.AssignReplicasToDirs{Broker: n.NodeID, Epoch: n.Epoch(), Assignments: some})
 		if err != nil {
-			n.Logger.Debug("the controller does not take the directories of replicas; they are told again", "err", err)
+			n.Logger.Debug("cannot report the directories of replicas to the controller, will try again", "err", err)
 			return
 		}
 		for _, r := range results {
 			if r.Err != nil {
-				n.Logger.Debug("the controller does not take the directory of a replica", "topicId", r.TopicID, "partition", r.Partition, "err", r.Err)
+				n.Logger.Debug("the controller rejected the directory assignment of a replica", "topicId", r.TopicID, "partition", r.Partition, "err", r.Err)
 			}
 		}
 	}

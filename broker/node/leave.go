@@ -37,7 +37,7 @@ func (n *Node) awaitOthers(ctx context.Context) {
 		}
 		if !said {
 			said = true
-			n.Logger.Warn("this broker waits before it stops: other replicas of its partitions are not in sync", "partition", tp.String(), "atMost", patience.String())
+			n.Logger.Warn("delaying the shutdown: other replicas of this broker's partitions are not in sync", "partition", tp.String(), "atMost", patience.String())
 		}
 		attempt, cancel := context.WithTimeout(ctx, shutdownSilence)
 		result, err := n.heartbeat(attempt, func(h *metadata.BrokerHeartbeat) { h.Leaving = true })
@@ -52,7 +52,7 @@ func (n *Node) awaitOthers(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			n.Logger.Warn("this broker stops although partitions become unavailable", "partition", tp.String())
+			n.Logger.Warn("shutting down although partitions will become unavailable", "partition", tp.String())
 			return
 		case <-time.After(leaveInterval):
 		}

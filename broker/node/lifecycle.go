@@ -50,7 +50,7 @@ func (n *Node) Register(ctx context.Context) error {
 			return fmt.Errorf("register broker %d: %w", n.NodeID, err)
 		}
 		if failing.IsDue() {
-			n.Logger.Warn("the cluster does not register this broker yet", "err", err)
+			n.Logger.Warn("this broker cannot register with the cluster yet", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -90,7 +90,7 @@ func (n *Node) registerAgain(ctx context.Context) {
 		return
 	}
 	n.epoch.Store(epoch)
-	n.Logger.Warn("an earlier process of this broker had registered late, this one has registered again", "brokerEpoch", epoch)
+	n.Logger.Warn("a late registration from an earlier process of this broker replaced the current one; registered again", "brokerEpoch", epoch)
 }
 
 // finalizeFeatures sets the feature levels of a new cluster to those that Apache's kafka-storage format sets. Operators
@@ -204,7 +204,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 			return nil
 		}
 		if failing.IsDue() {
-			n.Logger.Warn("This broker waits until the controller lets it serve", "caughtUp", result.IsCaughtUp, "err", err)
+			n.Logger.Warn("Waiting for the controller to unfence this broker", "caughtUp", result.IsCaughtUp, "err", err)
 		}
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			stale := n.Epoch()
@@ -214,7 +214,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait until the controller lets this broker serve: %w", errors.Join(ctx.Err(), err))
+			return fmt.Errorf("wait for the controller to unfence this broker: %w", errors.Join(ctx.Err(), err))
 		case <-time.After(heartbeatRetryInterval):
 		}
 	}
@@ -287,9 +287,9 @@ func (n *Node) Resign(ctx context.Context) {
 	switch {
 	case n.isLast():
 	case n.leadsForOthers():
-		n.Logger.Warn("this broker stops without having handed over all that it leads")
+		n.Logger.Warn("shutting down without having handed over all partition leaderships")
 	default:
-		n.Logger.Info("this broker stops before all others are known to have heard of the new leaders")
+		n.Logger.Info("shutting down before all other brokers are known to have received the new leaders")
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // take seconds to compile and hundreds of megabytes to keep.
 const maxSize = 10_000
 
-var errTooLarge = errors.New("it is too large with its repetitions written out")
+var errTooLarge = errors.New("it is too large when its repetitions are expanded")
 
 // Pattern is a regular expression that matches whole strings. It may be used by several goroutines.
 type Pattern struct{ prog *syntax.Prog }

@@ -78,7 +78,7 @@ func (p *Peers) connect(ctx context.Context, id int32, dial func(*interbroker.Di
 	listener := c.Listeners.InterBroker().Name
 	endpoint, ok := peer.Endpoint(listener)
 	if !ok {
-		return Connection{}, fmt.Errorf("broker %d has no listener %s, which brokers use among each other", id, listener)
+		return Connection{}, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", id, listener)
 	}
 	timeout := c.Replication.SocketTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)

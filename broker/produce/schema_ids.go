@@ -75,7 +75,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 		for _, part := range parts {
 			if data := part.of(r); data != nil {
 				if part.unknown[schemaID(data)] = true; len(part.unknown) > maxSchemaIDs {
-					return fmt.Errorf("they name more than %d schemas", maxSchemaIDs)
+					return fmt.Errorf("they refer to more than %d schemas", maxSchemaIDs)
 				}
 			}
 		}

@@ -92,7 +92,7 @@ func (c *Context) listed(r *server.Request, op acl.Operation, t acl.ResourceType
 	// This is a bug in the broker, but a client can trigger it once for each partition in a request, so the log line is
 	// rate-limited.
 	if skipped, ok := c.Refusals.Say("", "unlisted right", r.API.Name+" "+op.String(), time.Now()); ok {
-		c.Logger.Error("a handler asked for an authorization that its row does not list", "api", r.API.Name,
+		c.Logger.Error("a handler checked a permission that its entry in the API table does not list", "api", r.API.Name,
 			"operation", op.String(), "resource", t.String(), "repeated", skipped)
 	}
 	return false

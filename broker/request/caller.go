@@ -56,11 +56,11 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	x.Metrics.RefusedAuthorizations.Add(1)
 	if x.Audit.Enabled() {
 		e := c.event(audit.Authorization, audit.Denied)
-		e.Operation, e.Resource, e.Reason, e.DryRun = op.Name(), what, "only super users may", dryRun
+		e.Operation, e.Resource, e.Reason, e.DryRun = op.Name(), what, "only super users may do this", dryRun
 		x.Audit.Note(e)
 	}
 	if skipped, ok := x.Refusals.Say(c.Principal.String()+" "+auth.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
-		x.Logger.Info("refused what only super users may do", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
+		x.Logger.Info("refused an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
 			"operation", op.String(), "resource", what, "api", c.API, "dryRun", dryRun, "repeated", skipped)
 	}
 	return dryRun

@@ -42,7 +42,7 @@ func parseAddressPrincipals(text string) (addressPrincipals, error) {
 		}
 		for _, have := range m {
 			if have.prefix == prefix {
-				return nil, fmt.Errorf("%s is there twice", prefix)
+				return nil, fmt.Errorf("%s appears twice", prefix)
 			}
 		}
 		m = append(m, addressPrincipal{prefix, p})
@@ -61,9 +61,9 @@ func parsePrefix(text string) (netip.Prefix, error) {
 	prefix, err := netip.ParsePrefix(text)
 	switch {
 	case err != nil:
-		return prefix, fmt.Errorf("%s is not a network, as 10.1.0.0/16, nor an address", text)
+		return prefix, fmt.Errorf("%s is neither a network, such as 10.1.0.0/16, nor an address", text)
 	case prefix != prefix.Masked():
-		return prefix, fmt.Errorf("%s is not the beginning of a network; %s is", text, prefix.Masked())
+		return prefix, fmt.Errorf("%s has host bits set; the network is %s", text, prefix.Masked())
 	case prefix.Addr().Is4In6():
 		return prefix, fmt.Errorf("%s: write the network as an IPv4 one", text)
 	}
@@ -123,9 +123,9 @@ func principalChanges(superUsers string) (func(from, to *auth.Identity) error, e
 		case from.Principal == to.Principal:
 			return nil
 		case from.TokenAuthenticated() || to.TokenAuthenticated():
-			return errors.New("a delegation token is no way to become somebody else")
+			return errors.New("re-authentication cannot change the principal to or from a delegation token")
 		case slices.Contains(users, to.Principal) && !slices.Contains(users, from.Principal):
-			return errors.New("only a super user may become one")
+			return errors.New("only a super user may re-authenticate as a super user")
 		}
 		return nil
 	}, nil

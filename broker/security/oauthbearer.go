@@ -91,6 +91,6 @@ func (m *Manager) unsecuredBearer(listener string, options map[string]string) (m
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"],
 		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
-	m.logger.Warn("OAUTHBEARER takes tokens that nobody signed: anybody can be anybody", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
+	m.logger.Warn("OAUTHBEARER accepts unsigned tokens, so a client can claim to be any user", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
 	return madeMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
 }

@@ -36,7 +36,7 @@ func (l *Listener) Passwords() *Passwords {
 	return p
 }
 
-var errTooManyLogins = errors.New("too many logins from this address wait to be checked")
+var errTooManyLogins = errors.New("too many pending logins from this address")
 
 // Check returns the user that the name and the password belong to. If no mechanism accepts them, err has the reason of
 // each one, for the log. If temporary is true, a mechanism could not check the password at the moment,
@@ -73,7 +73,7 @@ func (p *Passwords) Unchanged(user string) func() bool {
 	return func() bool { return true }
 }
 
-var errNoIdentity = errors.New("the mechanism has not come to an end")
+var errNoIdentity = errors.New("the SASL exchange is not complete")
 
 func checkPlain(m auth.Mechanism, peer auth.Peer, user, password string) (*auth.Identity, error) {
 	token := []byte("\x00" + user + "\x00" + password)

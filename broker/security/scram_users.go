@@ -24,7 +24,7 @@ func (m *Manager) EnsureScramUsers(ctx context.Context) error {
 	}
 	if path, ok := c.Value(scramUsersFile); ok && path != "" {
 		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o077 != 0 {
-			m.logger.Warn("the file of barnabas.scram.users.file holds secrets and others than its owner may read or change it", "mode", info.Mode().String())
+			m.logger.Warn("the file of barnabas.scram.users.file holds secrets, but users other than its owner can read or change it", "mode", info.Mode().String())
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, scramUsersTimeout)
@@ -89,7 +89,7 @@ func (m *Manager) ensureScramUser(ctx context.Context, u auth.ScramUser) error {
 			err = results[0].Err
 		}
 		if err == nil {
-			m.logger.Info("made a SCRAM credential that the configuration names", "user", u.Name, "mechanism", u.Hash.Mechanism())
+			m.logger.Info("created a SCRAM credential from the configuration", "user", u.Name, "mechanism", u.Hash.Mechanism())
 			return nil
 		}
 		if !errors.Is(err, protocol.ErrNotController) && !errors.Is(err, protocol.ErrRequestTimedOut) && !errors.Is(err, context.DeadlineExceeded) {

@@ -6,7 +6,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 const MaxRepeated = 1 << 20
 
 // ErrRepeated is the error for a duplicate item in a request whose response has already grown past MaxRepeated.
-var ErrRepeated error = protocol.Errorf(protocol.ErrInvalidRequest, "The request names this again, and the answer is large already.")
+var ErrRepeated error = protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate item in the request; the response is already large.")
 
 // Budget tracks how much a response has cost so far. A small request can name the same large item many times. Like Apache
 // Kafka, the broker answers each duplicate, but only until the response becomes large. The zero value is ready to use. A

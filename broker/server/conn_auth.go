@@ -181,7 +181,7 @@ func (c *Conn) startAuthTimer() {
 	c.server.Timers.Stop(&c.authTimer)
 	c.server.Timers.Start(&c.authTimer, time.Now().Add(time.Duration(c.server.authTimeout.Load())), func() {
 		if c.authPending.Load() {
-			c.authenticationFailed(BySASL, auth.Principal{}, errors.New("no authentication in time"))
+			c.authenticationFailed(BySASL, auth.Principal{}, errors.New("authentication timed out"))
 			c.close()
 		}
 	})

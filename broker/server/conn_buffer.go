@@ -199,7 +199,7 @@ func (c *Conn) makeSmallRoom(size int) error {
 	}
 	room := min(size, max(2*have, maxPartial))
 	if !c.server.unauthenticated.takeMemory(c.address(), room) {
-		return badFrame("the unauthenticated clients of this address hold all the memory that they may have")
+		return badFrame("the unauthenticated clients of this address have reached their memory limit")
 	}
 	bigger := make([]byte, room)
 	copy(bigger, c.buf[c.start:c.end])

@@ -189,7 +189,7 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 		// Read the clock again, because the wait may have been long.
 		if now := l.now(); l.total >= l.maxFiles && now.Sub(l.warned) > time.Minute {
 			l.warned = now
-			l.logger.Warn("new connections wait: the limit on open files (ulimit -n) has no room for more beside the logs", "listener", listener, "connections", l.total)
+			l.logger.Warn("new connections wait: the open file limit (ulimit -n) is used up by connections and log files", "listener", listener, "connections", l.total)
 		}
 		l.room.Wait()
 	}

@@ -70,7 +70,7 @@ func (r *Request) decode() (err error) {
 	}
 	memory := int64(estimate.MemoryBytes + len(r.Body))
 	if work := memory + elementMemory*int64(estimate.Elements); work > max(memoryLimit, minRequestMemory) {
-		return fmt.Errorf("%d elements would take some %d MiB to answer", estimate.Elements, work>>20)
+		return fmt.Errorf("answering %d elements would take about %d MiB", estimate.Elements, work>>20)
 	} else if work > max(maxWork, maxWork>>20*int64(len(r.Body))) {
 		return fmt.Errorf("%d elements in %d bytes are too many", estimate.Elements, len(r.Body))
 	} else if memory > FreeMemory {

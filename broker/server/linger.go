@@ -7,7 +7,7 @@ import (
 )
 
 // errClosingLater ends the read loop of a connection that a timer will close.
-var errClosingLater = errors.New("the connection waits for its end")
+var errClosingLater = errors.New("the connection is about to be closed")
 
 // lingerAt are the delays between the checks of a connection whose last answer has been sent. It is closed when a check
 // finds that the client has closed its side, and at the latest after the last check.

@@ -96,7 +96,7 @@ func (l *Listener) accept() {
 		case connectionRefused:
 			l.server.noteRefused(nc)
 			if skipped, ok := l.server.options.Repeats.Say(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
-				l.server.logger.Info("rejected a connection: its address has the most that max.connections.per.ip allows",
+				l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
 					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
 			}
 			nc.Close()
@@ -192,7 +192,7 @@ func (s *Server) closeExcess() {
 	s.mu.Unlock()
 	slices.SortFunc(candidates, func(x, y *Conn) int { return cmp.Compare(x.lastActive.Load(), y.lastActive.Load()) })
 	for _, c := range candidates[:min(excess, len(candidates))] {
-		c.logger().Info("closing a connection to come down to max.connections")
+		c.logger().Info("closing a connection to stay within max.connections")
 		c.close()
 	}
 }

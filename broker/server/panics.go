@@ -15,7 +15,7 @@ func (s *Server) ReportFault(err error, attributes ...any) {
 	}
 	s.Metrics.Panics.Add(1)
 	if skipped, ok := s.options.Repeats.Say("", "panic", f.Function, time.Now()); ok {
-		s.logger.With(attributes...).Error("a fault of this program", "err", f, "stack", f.Stack, "repeated", skipped)
+		s.logger.With(attributes...).Error("internal error (panic)", "err", f, "stack", f.Stack, "repeated", skipped)
 	}
 }
 

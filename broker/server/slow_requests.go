@@ -89,7 +89,7 @@ func (s *Server) sweepConnections(now int64) {
 	}
 	for _, c := range stalled {
 		s.Metrics.StalledAnswers.Add(1)
-		c.logger().Info("closing a connection: its client has taken nothing of a response for 10 minutes")
+		c.logger().Info("closing a connection: the client has read no part of a response for 10 minutes")
 		c.close()
 	}
 }

@@ -63,7 +63,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
 	if !strings.EqualFold(image.Config(metadata.TopicResource, name)[enable], "true") {
-		return nil, errors.New("the topic takes no dead letters: " + enable + " is false")
+		return nil, errors.New("the topic is not enabled as a dead letter queue: " + enable + " is false")
 	}
 	return t, nil
 }

@@ -206,7 +206,7 @@ func (m *Manager) Push(p Push, client Client) error {
 		return err
 	}
 	if err := m.receive(p, client); err != nil {
-		m.logger.Warn("cannot take a client's metrics", "clientInstanceId", p.ClientInstanceID.String(), "clientId", client.ID, "err", err)
+		m.logger.Warn("cannot accept a client's metrics", "clientInstanceId", p.ClientInstanceID.String(), "clientId", client.ID, "err", err)
 		code := protocol.ErrInvalidRecord
 		if errors.Is(err, compress.ErrTooLarge) {
 			code = protocol.ErrTelemetryTooLarge

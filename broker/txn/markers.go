@@ -21,7 +21,7 @@ func (h *Handlers) WriteMarker(p protocol.TopicPartition, m Marker, done func(er
 	}
 	written := func(err error) {
 		if errors.Is(err, protocol.ErrInvalidProducerEpoch) {
-			h.Logger.Warn("A transaction marker came too late, the partition knows a later one", "topic", p.Topic, "partition", p.Partition,
+			h.Logger.Warn("A transaction marker was rejected: the partition already has a newer producer epoch", "topic", p.Topic, "partition", p.Partition,
 				"producerId", m.ProducerID, "producerEpoch", m.ProducerEpoch, "err", err)
 			err = nil
 		}

@@ -128,7 +128,7 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 	}
 	if err != nil {
 		if skipped, ok := h.Refusals.Say("", "ask about transactions", "", time.Now()); ok {
-			h.Logger.Warn("Cannot ask another broker about transactions", "err", err, "repeated", skipped)
+			h.Logger.Warn("Cannot send a transaction request to another broker", "err", err, "repeated", skipped)
 		}
 	}
 	for _, item := range items {

@@ -179,7 +179,7 @@ func TestLogNamesIncidentsOfACluster(t *testing.T) {
 
 	dead.stop()
 	read.says(fmt.Sprintf(`INFO The controller has moved from node %d .* do=.*barnabas cluster status`, controller))
-	gone := fmt.Sprintf(`WARN Broker %d is gone; partitions that lack a replica for that: 1 since=.* do=.*barnabas cluster drain %[1]d`, controller)
+	gone := fmt.Sprintf(`WARN Broker %d is gone; partitions that lack a replica as a result: 1 since=.* do=.*barnabas cluster drain %[1]d`, controller)
 	read.says(gone)
 	read.says(fmt.Sprintf(`WARN Partitions without a leader, .*: 1\. orders-\d waits .* brokers \[%d\] .* do=.*barnabas cluster status`, controller))
 
@@ -285,7 +285,7 @@ func TestLogNamesAFloodOfConnections(t *testing.T) {
 	t.Parallel()
 	for limit, line := range map[string]string{
 		"max.connections.per.ip=5": `WARN A flood of connections: \d+ were refused .* from 127.0.0.1 .* do=.*barnabas config describe broker 1`,
-		"max.connections=5":        `WARN A flood of connections: new ones wait .* 127.0.0.1 has the most, 5 of 5 .* do=.*barnabas config set cluster max.connections.per.ip`,
+		"max.connections=5":        `WARN A flood of connections: .* new ones wait. 127.0.0.1 has the most, 5 of 5 .* do=.*barnabas config set cluster max.connections.per.ip`,
 	} {
 		n := newWatched(t, limit)
 		startWatched(t, n)

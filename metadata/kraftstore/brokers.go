@@ -84,7 +84,7 @@ func checkEndpoints(endpoints []metadata.Endpoint) error {
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
 	// Send the heartbeat even if this report fails. Otherwise the broker would also lose all its other leaderships.
 	if err := s.reportFailures(ctx, &h); err != nil && time.Since(time.UnixMilli(s.warned.Swap(time.Now().UnixMilli()))) > heartbeatWarnings {
-		s.logger.Warn("the controller does not take the failures of replicas; they are reported again", "replicas", len(h.FailedReplicas), "err", err)
+		s.logger.Warn("cannot report failed replicas to the controller, will try again", "replicas", len(h.FailedReplicas), "err", err)
 	}
 	r := kmsg.NewPtrBrokerHeartbeatRequest()
 	r.Version, r.BrokerID, r.BrokerEpoch, r.CurrentMetadataOffset = r.MaxVersion(), h.ID, h.Epoch, s.applied.Load()
@@ -126,7 +126,7 @@ func (s *Store) reportFailures(ctx context.Context, h *metadata.BrokerHeartbeat)
 	results, err := s.AssignReplicasToDirs(ctx, lost)
 	for _, r := range results {
 		if r.Err != nil {
-			s.logger.Warn("the controller does not take the failure of a replica", "topicId", r.TopicID, "partition", r.Partition, "err", r.Err)
+			s.logger.Warn("the controller rejected the report of a failed replica", "topicId", r.TopicID, "partition", r.Partition, "err", r.Err)
 		}
 	}
 	return err

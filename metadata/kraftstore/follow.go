@@ -50,7 +50,7 @@ func (f *follower) run(ctx context.Context) {
 		f.quorum.lost(address)
 		var fatal fatalError
 		if errors.As(err, &fatal) {
-			f.logger.Error("The metadata of the cluster cannot be followed", "controller", address, "err", err)
+			f.logger.Error("Cannot replicate the metadata of the cluster", "controller", address, "err", err)
 			f.failed <- err
 			return
 		}
@@ -198,7 +198,7 @@ func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, ep
 	return nil
 }
 
-var errAnswer = errors.New("the controller's answer does not fit the request")
+var errAnswer = errors.New("the controller's response does not match the request")
 
 // request sends one of the follower's requests, with a timeout in case the controller does not answer.
 func request(ctx context.Context, conn Conn, r kmsg.Request) (kmsg.Response, error) {

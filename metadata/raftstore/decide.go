@@ -75,7 +75,7 @@ const (
 	maxEntryBytes = segment.MaxEntrySize - 1<<20
 )
 
-var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "The change is larger than the metadata log takes."}
+var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "The change is too large for the metadata log."}
 
 // decide is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
 // committed state. It also notices when this node becomes the leader. While it leads other brokers, it calls tick every
@@ -200,7 +200,7 @@ func (s *Store) activate() {
 	}
 	s.wg.Go(func() { // in the background: the start need not wait for the disk
 		if err := s.noteLastIndex(); err != nil {
-			s.opts.Logger.Warn("cannot note the end of the metadata log", "dir", s.opts.Dir, "err", err)
+			s.opts.Logger.Warn("cannot record the end of the metadata log", "dir", s.opts.Dir, "err", err)
 		}
 	})
 	s.start(nil)
@@ -319,7 +319,7 @@ func (s *Store) decideOne(b *batch, r *request) {
 	draft := metadata.NewDraft(b.head)
 	for _, record := range records {
 		if err := draft.Apply(record); err != nil {
-			s.opts.Logger.Error("A decision does not fit the metadata it was taken on", "err", err)
+			s.opts.Logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
 			b.encoded = b.encoded[:before]
 			r.err = protocol.ErrUnknownServerError
 			return
@@ -399,7 +399,7 @@ const controllerPause = 4 * time.Second
 // could not receive heartbeats in that time, so it would otherwise fence healthy brokers.
 func (s *Store) excuse(pause time.Duration) {
 	if pause > controllerPause {
-		s.opts.Logger.Warn("The controller was away, so all brokers get a fresh session", "pause", pause.Round(time.Millisecond).String())
+		s.opts.Logger.Warn("The controller was paused, so the sessions of all brokers are renewed", "pause", pause.Round(time.Millisecond).String())
 		s.controller.Activate(s.Image())
 	}
 }

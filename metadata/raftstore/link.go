@@ -507,7 +507,7 @@ func (s *Store) checkHello(h hello) error {
 	us := s.greeting()
 	switch {
 	case h.Version != linkVersion:
-		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s speaks version %d between nodes, and node %s version %d.", h.From, h.Version, us.Name, linkVersion)
+		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s uses version %d of the inter-node protocol, but node %s uses version %d.", h.From, h.Version, us.Name, linkVersion)
 	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID && (us.InCluster || clusterOf(h.ClusterID) != clusterOf(us.ClusterID)):
 		if clusterOf(h.ClusterID) == clusterOf(us.ClusterID) {
 			return protocol.Errorf(protocol.ErrInconsistentClusterID, "The metadata was recovered on another node, and node %s or node %s still has its own. "+
@@ -515,7 +515,7 @@ func (s *Store) checkHello(h hello) error {
 		}
 		return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s belongs to cluster %s, and node %s to cluster %s.", h.From, h.ClusterID, us.Name, us.ClusterID)
 	case h.To != "" && h.To != us.Name:
-		return protocol.Errorf(protocol.ErrBrokerNotAvailable, "Node %s is asked for, and this is node %s.", h.To, us.Name)
+		return protocol.Errorf(protocol.ErrBrokerNotAvailable, "The connection is meant for node %s, but this is node %s.", h.To, us.Name)
 	case h.Kind != raftLink && h.Kind != callLink && h.Kind != parkLink:
 		return protocol.Errorf(protocol.ErrInvalidRequest, "There are no connections of kind %d.", h.Kind)
 	}

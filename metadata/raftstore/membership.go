@@ -49,11 +49,11 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 		}
 		if time.Since(logged) > waitingLogInterval {
 			logged = time.Now()
-			s.opts.Logger.Info("Waiting for all controllers: a new cluster begins when every one is there", "missing", strings.Join(missing, ","), "do", askDoctor)
+			s.opts.Logger.Info("Waiting for all controllers: a new cluster starts only when all of them are reachable", "missing", strings.Join(missing, ","), "do", askDoctor)
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: a new cluster begins when all controllers are there, missing are %s", ctx.Err(), strings.Join(missing, ", "))
+			return nil, fmt.Errorf("%w: a new cluster starts only when all controllers are reachable; missing: %s", ctx.Err(), strings.Join(missing, ", "))
 		case <-time.After(formationInterval):
 		}
 	}
@@ -202,7 +202,7 @@ func (s *Store) join() {
 		if isRefused {
 			if time.Since(logged) > waitingLogInterval {
 				logged = time.Now()
-				s.opts.Logger.Error("The cluster does not take this node in", "err", refused)
+				s.opts.Logger.Error("The cluster refuses to let this node join", "err", refused)
 			}
 			s.start(refused) // makes Open fail, if it has not returned yet
 		}
@@ -301,7 +301,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	id := raft.ServerID(r.Name)
 	node, _ := nodeOf(id)
 	if node < 0 || r.Address == "" && r.Votes {
-		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is no node.", r.Name, r.Address)
+		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
 	}
 	address := nodeAddress(id, r.Address)
 	known, voters := raft.Server{}, 0
@@ -322,7 +322,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	isVoter := known.ID == id && known.Suffrage == raft.Voter
 	if isVoter && known.Address != address {
 		_, before := splitAddress(known.Address)
-		s.opts.Logger.Info("A controller has got another address", "node", node, "address", r.Address, "before", before)
+		s.opts.Logger.Info("The address of a controller has changed", "node", node, "address", r.Address, "before", before)
 		return s.changed(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 	}
 	if !isVoter && known.Address != address {
@@ -351,7 +351,7 @@ func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) err
 	if old.ID == s.serverID() || err == nil {
 		return protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Node id %d is taken by the node at %s.", node, hostPort)
 	}
-	s.opts.Logger.Warn("A node comes back with another disk", "node", node, "address", r.Address)
+	s.opts.Logger.Warn("A node has rejoined with a different disk", "node", node, "address", r.Address)
 	return s.changed(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
 }
 
@@ -413,7 +413,7 @@ func (s *Store) remove(ctx context.Context, r removal) error {
 			return errNodeRuns
 		}
 		found = true
-		s.opts.Logger.Info("A node leaves the cluster for good", "node", node)
+		s.opts.Logger.Info("A node is permanently removed from the cluster", "node", node)
 		if err := s.changed(s.raft.RemoveServer(server.ID, 0, configChangeTimeout)); err != nil {
 			return err
 		}

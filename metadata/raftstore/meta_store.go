@@ -205,7 +205,7 @@ func (s *metaStore) writeLocked(content metaContent) error {
 		return err
 	}
 	if len(payload) > maxMetaBytes {
-		return fmt.Errorf("state of the metadata log has %d bytes", len(payload))
+		return fmt.Errorf("the state of the metadata log is too large: %d bytes", len(payload))
 	}
 	generation := s.generation + 1
 	var head [metaHeaderSize]byte

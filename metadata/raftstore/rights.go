@@ -49,7 +49,7 @@ func (r *rights) note(name string, conn net.Conn) {
 	r.logins[name] = login
 }
 
-var errNotAllowed = errors.New("it may no longer act for the cluster")
+var errNotAllowed = errors.New("it is no longer authorized to act as a cluster node")
 
 // of returns an error if a node may no longer act for the cluster.
 func (r *rights) of(name string) error {
@@ -120,7 +120,7 @@ func (s *Store) Recheck() {
 		return
 	}
 	for name, err := range s.links.rights.recheck() {
-		s.opts.Logger.Warn("A node gets no more metadata. If it was a controller it still counts for majorities: remove it from the cluster", "node", name, "err", err)
+		s.opts.Logger.Warn("A node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster", "node", name, "err", err)
 	}
 }
 

@@ -338,8 +338,8 @@ func (s *Store) checkLastIndex(snapshots raft.SnapshotStore) error {
 		}
 	}
 	if last < had {
-		return fmt.Errorf("the log in %s ends at entry %d, and had %d: a file of it is missing or damaged. Put it back from a copy, "+
-			"or go on without these entries by \"barnabas cluster recover\"", filepath.Join(s.opts.Dir, "*.wal"), last, had)
+		return fmt.Errorf("the log in %s ends at entry %d, but had reached %d: one of its files is missing or damaged. Restore it from a backup, "+
+			"or continue without these entries with \"barnabas cluster recover\"", filepath.Join(s.opts.Dir, "*.wal"), last, had)
 	}
 	return nil
 }
@@ -508,7 +508,7 @@ func (s *Store) Close() error {
 			// Transfer the leadership. Otherwise the other nodes would notice only after a timeout that their leader is
 			// gone.
 			if err := s.raft.LeadershipTransfer().Error(); err != nil {
-				s.opts.Logger.Info("No other node takes over the metadata before this one stops", "err", err)
+				s.opts.Logger.Info("Cannot transfer the leadership of the metadata quorum before the shutdown", "err", err)
 			}
 		}
 		close(s.closing)

@@ -45,7 +45,7 @@ func (s *Store) reportWaiting() {
 			if !logged.IsZero() {
 				_, leader := s.raft.LeaderWithID()
 				node, _ := nodeOf(leader)
-				s.opts.Logger.Info("The cluster has a controller that leads", "controller", node)
+				s.opts.Logger.Info("The cluster has an active controller", "controller", node)
 			}
 			since, logged = time.Time{}, time.Time{}
 			if !s.isAlone() || saidAlone != "" {
@@ -59,7 +59,7 @@ func (s *Store) reportWaiting() {
 			since = now
 		case now.Sub(since) >= waitingPatience*s.opts.HeartbeatTimeout && now.Sub(logged) >= waitingLogInterval:
 			logged = now
-			s.opts.Logger.Warn("Waiting for a controller that leads the cluster", "controllers", s.describeVoters(), "do", askDoctor)
+			s.opts.Logger.Warn("Waiting for a controller to become active", "controllers", s.describeVoters(), "do", askDoctor)
 			if s.opts.Forming != nil && now.Sub(since) >= s.opts.FormingAfter && s.isForming() {
 				s.opts.Forming()
 			}

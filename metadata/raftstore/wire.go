@@ -99,7 +99,7 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 			return appendError(dst, err)
 		}
 	}
-	panic(fmt.Sprintf("raftstore: values of type %v do not travel", v.Type()))
+	panic(fmt.Sprintf("raftstore: values of type %v cannot be encoded", v.Type()))
 }
 
 // appendError encodes the parts of an error that a client gets: code and message.
@@ -238,7 +238,7 @@ func (d *decoder) value(v reflect.Value) error {
 			return failed
 		}
 	}
-	return fmt.Errorf("raftstore: values of type %v do not travel", v.Type())
+	return fmt.Errorf("raftstore: values of type %v cannot be encoded", v.Type())
 }
 
 func (d *decoder) text() (string, error) {

@@ -29,7 +29,7 @@ func (r *Regexp) Replacement(text string) (Replacement, error) {
 	for i := 0; i < len(text); {
 		switch c := text[i]; {
 		case c == '\\' && i+1 == len(text):
-			return Replacement{}, fmt.Errorf("replacement %q: nothing behind the last \\", text)
+			return Replacement{}, fmt.Errorf("replacement %q: nothing follows the last \\", text)
 		case c == '\\':
 			literal.WriteByte(text[i+1])
 			i += 2
@@ -55,7 +55,7 @@ func (r *Regexp) Replacement(text string) (Replacement, error) {
 func (r *Regexp) reference(text string) (group, size int, err error) {
 	switch {
 	case text == "":
-		return 0, 0, errors.New("nothing behind the last $")
+		return 0, 0, errors.New("nothing follows the last $")
 	case text[0] == '{':
 		name, _, ok := strings.Cut(text[1:], "}")
 		if group = r.find.SubexpIndex(name); !ok || group < 0 {
@@ -63,7 +63,7 @@ func (r *Regexp) reference(text string) (group, size int, err error) {
 		}
 		return group, len(name) + 2, nil
 	case text[0] < '0' || text[0] > '9':
-		return 0, 0, errors.New("neither digit nor { behind $")
+		return 0, 0, errors.New("$ must be followed by a digit or {")
 	}
 	group, size = int(text[0]-'0'), 1
 	if group > r.Groups() {

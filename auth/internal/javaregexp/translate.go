@@ -29,7 +29,7 @@ func translate(pattern string) (out string, folds bool, refused string) {
 			case c == 'v':
 				return "", false, `\v means vertical white space in Java and one character here; write [\n\x0B\f\r]`
 			case c >= '0' && c <= '9':
-				return "", false, `numbers behind \ are not supported; write \xhh`
+				return "", false, `a digit after \ is not supported; write \xhh`
 			case c == 'x' || c == 'p' || c == 'P' || c >= utf8.RuneSelf:
 				foldsOtherwise = true
 			}
