@@ -256,7 +256,7 @@ func (j *journal) empty(f *journalFile) {
 }
 
 func (j *journal) syncAll(logs []*Log) error {
-	return inParallel(context.Background(), logs, func(l *Log) error {
+	return j.dir.manager.inParallel(context.Background(), logs, func(l *Log) error {
 		if err := l.syncBatches(); err != nil {
 			return l.fail("sync", err)
 		}

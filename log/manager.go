@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -437,12 +438,18 @@ func (m *Manager) Logs() iter.Seq[*Log] {
 	}
 }
 
+// snapshot returns the current logs. With [ManagerOptions.NoBackground] they are sorted, so that a simulation is deterministic.
 func (m *Manager) snapshot() []*Log {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	logs := make([]*Log, 0, len(m.logs)+len(m.futures))
 	for _, l := range m.logs {
 		logs = append(logs, l)
+	}
+	if m.opts.NoBackground {
+		slices.SortFunc(logs, func(a, b *Log) int {
+			return cmp.Or(cmp.Compare(a.partition.Topic, b.partition.Topic), cmp.Compare(a.partition.Partition, b.partition.Partition))
+		})
 	}
 	return logs
 }

@@ -21,6 +21,9 @@ func (m *Manager) Close(ctx context.Context) error {
 	errs := make([]error, len(m.dirs))
 	for i, d := range m.dirs {
 		wg.Go(func() { errs[i] = m.closeDir(ctx, d, logs) })
+		if m.opts.NoBackground {
+			wg.Wait() // one directory after the other, as in inParallel
+		}
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -41,13 +44,13 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 		}
 	}
 	if d.err() != nil {
-		inParallel(ctx, logs, (*Log).close)
+		m.inParallel(ctx, logs, (*Log).close)
 		return nil // the failure was logged when the directory went offline
 	}
 	whole := m.leaveOutFailed(d, &logs, &unsynced)
 	all, canSyncAll := m.opts.FS.(interface{ SyncAll(string) error })
 	syncAll := canSyncAll && len(unsynced) >= syncAllFrom
-	err := inParallel(ctx, logs, func(l *Log) error { return l.completeFiles(!syncAll) })
+	err := m.inParallel(ctx, logs, func(l *Log) error { return l.completeFiles(!syncAll) })
 	if err == nil && syncAll {
 		if err = all.SyncAll(d.path); err != nil {
 			err = d.fail("sync", &syncError{err})
@@ -57,7 +60,7 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 			}
 		}
 	}
-	if closeErr := inParallel(ctx, logs, (*Log).close); closeErr != nil || err != nil {
+	if closeErr := m.inParallel(ctx, logs, (*Log).close); closeErr != nil || err != nil {
 		return cmp.Or(err, closeErr)
 	}
 	if err := m.checkpointAll(d); err != nil {
@@ -97,13 +100,18 @@ func (m *Manager) leaveOutFailed(d *dataDir, lists ...*[]*Log) (whole bool) {
 	return whole
 }
 
-// inParallel calls do for each log, with a bounded number of concurrent calls.
-func inParallel(ctx context.Context, logs []*Log, do func(*Log) error) error {
+// inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls
+// are made one after the other, so that a simulation is deterministic.
+func (m *Manager) inParallel(ctx context.Context, logs []*Log, do func(*Log) error) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var errs error
 	next := make(chan *Log)
-	for range min(flusherParallel, len(logs)) {
+	workers := flusherParallel
+	if m.opts.NoBackground {
+		workers = 1
+	}
+	for range min(workers, len(logs)) {
 		wg.Go(func() {
 			for l := range next {
 				if err := do(l); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -313,7 +314,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 			if isTemporary(err) {
 				m.unready[p] = isOld(c, m.opts.BrokerID)
 			}
-			m.opts.Logger.Error("cannot take a role", "topic", p.Topic, "partition", p.Partition, "err", err)
+			m.opts.Logger.Error("cannot become leader or follower of a partition", "topic", p.Topic, "partition", p.Partition, "err", err)
 			fail(i, err)
 		}
 		m.fetchers.follow(p)
@@ -442,7 +443,11 @@ func (m *Manager) startUnready() {
 		return // the next tick retries
 	}
 	defer m.applying.Unlock()
-	for p, inSync := range m.unready {
+	byName := func(a, b *Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(m.unready), byName) { // a fixed order keeps simulations deterministic
+		inSync := m.unready[p]
 		if m.Get(p.Topic, p.Partition) != p {
 			delete(m.unready, p)
 			continue
@@ -486,7 +491,7 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 		// The log belongs to an earlier topic with the same name, or might, because its topic id is unreadable. In both
 		// cases the leader has all the records. The directory is renamed as a stray and not deleted, because no command
 		// requested a deletion.
-		m.opts.Logger.Warn("a log of another topic id, or of an unreadable one, is in the way and is set aside", "topic", p.Topic,
+		m.opts.Logger.Warn("setting aside an existing log whose topic id is different or unreadable", "topic", p.Topic,
 			"partition", p.Partition, "found", l.TopicID().String(), "expected", p.TopicID.String(), "dir", l.Dir())
 		if err := m.opts.Logs.MarkStray(p.TopicPartition); err != nil {
 			return nil, err

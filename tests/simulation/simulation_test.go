@@ -30,10 +30,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		}
 		return
 	}
-	first := *firstSeed
-	if first == 0 {
-		first = rand.Uint64()>>16 + 1
-	}
+	first := firstOfSeeds()
 	t.Logf("%d histories from seed %d on", *seedCount, first)
 	total := Result{Faults: map[string]int{}}
 	failures := 0
@@ -63,9 +60,20 @@ func lastLines(t *testing.T, seed uint64) string {
 	return strings.Join(lines[max(0, len(lines)-most):], "\n")
 }
 
+// A seed always gives the same history, so that a failure can be repeated. The test takes a fifth of the seeds of
+// TestClusterKeepsItsPromises.
 func TestSeedIsOneHistory(t *testing.T) {
-	seed := rand.Uint64()
-	if a, b := simulate(t, seed, nil), simulate(t, seed, nil); a.Digest != b.Digest {
-		t.Errorf("seed %d: %+v and %+v", seed, a, b)
+	first := firstOfSeeds()
+	for seed := first; seed < first+uint64(max(1, *seedCount/5)); seed++ {
+		if a, b := simulate(t, seed, nil), simulate(t, seed, nil); a.Digest != b.Digest {
+			t.Errorf("seed %d: %+v and %+v", seed, a, b)
+		}
 	}
+}
+
+func firstOfSeeds() uint64 {
+	if *firstSeed == 0 {
+		return rand.Uint64()>>16 + 1
+	}
+	return *firstSeed
 }
