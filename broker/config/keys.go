@@ -50,22 +50,60 @@ var tables = sync.OnceValue(func() [ScopeClientMetrics + 1][]*Key {
 	return t
 })
 
+// scopeLists are the names of the lists in keysFile, by scope.
+var scopeLists = []string{"broker", "topic", "group", "clientMetrics"}
+
+// parseKeys decodes one declaration at a time. Every start of the program runs it, and decoding the file as one value would
+// leave 800 KB of garbage.
 func parseKeys(data []byte) (t [ScopeClientMetrics + 1][]*Key, err error) {
-	var declared struct{ Broker, Topic, Group, ClientMetrics []declaration }
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&declared); err != nil {
+	if err := expect(d, '{'); err != nil {
 		return t, err
 	}
-	for scope, list := range [...][]declaration{declared.Broker, declared.Topic, declared.Group, declared.ClientMetrics} {
-		t[scope] = make([]*Key, len(list))
-		for i := range list {
-			if t[scope][i], err = list[i].key(); err != nil {
-				return t, fmt.Errorf("%s: %w", list[i].Name, err)
-			}
+	for d.More() {
+		token, err := d.Token()
+		if err != nil {
+			return t, err
+		}
+		name, _ := token.(string)
+		scope := slices.Index(scopeLists, name)
+		if scope < 0 {
+			return t, fmt.Errorf("the list %q is unknown", name)
+		}
+		if t[scope], err = parseKeyList(d); err != nil {
+			return t, err
 		}
 	}
-	return t, nil
+	return t, expect(d, '}')
+}
+
+func parseKeyList(d *json.Decoder) (keys []*Key, err error) {
+	if err := expect(d, '['); err != nil {
+		return nil, err
+	}
+	var declared declaration
+	for d.More() {
+		declared = declaration{}
+		if err := d.Decode(&declared); err != nil {
+			return nil, err
+		}
+		k, err := declared.key()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", declared.Name, err)
+		}
+		keys = append(keys, k)
+	}
+	return keys, expect(d, ']')
+}
+
+// expect reads the next token, which must be the given bracket or brace.
+func expect(d *json.Decoder, want json.Delim) error {
+	token, err := d.Token()
+	if err == nil && token != want {
+		err = fmt.Errorf("expected %v, found %v", want, token)
+	}
+	return err
 }
 
 func (d *declaration) key() (*Key, error) {
