@@ -128,7 +128,7 @@ func run() error {
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()
 			for _, s := range scenarios {
-				if wanted != nil && !slices.Contains(wanted, s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 {
+				if wanted != nil && !slices.Contains(wanted, s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 && b.kind.IsApache() {
 					continue
 				}
 				start := time.Now()

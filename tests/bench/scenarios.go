@@ -55,7 +55,7 @@ type scenario struct {
 	name  string
 	about string
 	floor bool // the floor can do it too
-	once  bool // long and hardly scattered: in the first round alone
+	once  bool // takes minutes with Apache Kafka, which therefore runs it only in the first round
 	run   func(ctx context.Context, b *bench) error
 }
 
