@@ -1,10 +1,14 @@
 package broker_test
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -69,5 +73,27 @@ func TestAnswersDoNotWaitForMemory(t *testing.T) {
 	release()
 	if _, _, err := w.receive(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Only these requests skip the limit on the memory of requests that are being received.
+func TestRequestsBetweenNodesAreToldFromThoseOfClients(t *testing.T) {
+	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
+	for _, tt := range []struct {
+		user string
+		key  int16
+		want bool
+	}{
+		{"alice", protocol.KeyFetch, true}, // a super user
+		{"alice", protocol.KeyWriteTxnMarkers, true},
+		{"alice", protocol.KeyProduce, false},
+		{"alice", -1, false},
+		{"alice", server.MaxAPIKey, false},
+		{"bob", protocol.KeyFetch, false},
+	} {
+		session := &server.Session{Principal: auth.User(tt.user), Host: netip.MustParseAddr("127.0.0.1")}
+		if got := b.Broker().IsBetweenNodes(session, tt.key); got != tt.want {
+			t.Errorf("%s, key %d: %v", tt.user, tt.key, got)
+		}
 	}
 }

@@ -146,6 +146,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	network := opts.Config.Broker().Network
 	b.Sockets = server.New(server.Options{
 		Handler: connections{b.handlers}, Settings: serverSettings(opts.Config), Logger: b.Logger, Repeats: &b.Refusals,
+		IsBetweenNodes:  b.Context.IsBetweenNodes,
 		ReservedFiles:   opts.Logs.MaxOpenSegments() + otherFiles + httpFiles(opts.Config.Broker()),
 		MaxRequestBytes: int(network.SocketRequestMaxBytes), RequestMemoryBytes: network.QueuedMaxRequestBytes,
 		RateWindow: opts.Config.Broker().Quota.WindowSize, RateWindows: opts.Config.Broker().Quota.WindowCount,

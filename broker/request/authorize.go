@@ -3,6 +3,7 @@ package request
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,6 +70,18 @@ func (c *Context) decide(r *server.Request, op acl.Operation, resource acl.Resou
 		return c.Access.Authorize(r.Session.Principal, r.Session.Host, op, resource)
 	}
 	return ClientOf(r).decisions.Authorize(c.ACLs, r.Session.Principal, r.Session.Host, op, resource)
+}
+
+// IsBetweenNodes reports whether nodes send each other requests with this API key, and the session has the right that they
+// need for it: ClusterAction. It grants nothing and logs nothing. It is safe for concurrent use.
+func (c *Context) IsBetweenNodes(s *server.Session, key int16) bool {
+	if key < 0 || key >= server.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
+		return false
+	}
+	if d, decided := c.decideByProof(&server.Request{Session: s}, acl.ClusterAction); decided {
+		return d.Allowed
+	}
+	return c.Access.Authorize(s.Principal, s.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
 // decideByProof makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node

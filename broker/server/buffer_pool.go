@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 )
 
 // bufferSize is the size of the buffer that a connection reads into while data arrives. An idle connection holds no
@@ -56,7 +57,16 @@ const (
 	maxClassBits = 23
 )
 
+// classes hold pointers to the first bytes of the buffers, because putting a slice into a sync.Pool allocates.
 var classes [maxClassBits - minClassBits + 1]sync.Pool
+
+// bufferCapacity returns the size of the buffer that GetBuffer(size) returns.
+func bufferCapacity(size int) int {
+	if class := max(bits.Len(uint(size-1)), minClassBits); class <= maxClassBits {
+		return 1 << class
+	}
+	return size
+}
 
 // GetBuffer returns a buffer of at least size bytes, len(b) == cap(b).
 func GetBuffer(size int) []byte {
@@ -64,8 +74,8 @@ func GetBuffer(size int) []byte {
 	if class > maxClassBits {
 		return make([]byte, size)
 	}
-	if b, ok := classes[class-minClassBits].Get().(*[]byte); ok {
-		return *b
+	if first, ok := classes[class-minClassBits].Get().(*byte); ok {
+		return unsafe.Slice(first, 1<<class)
 	}
 	return make([]byte, 1<<class)
 }
@@ -77,5 +87,5 @@ func PutBuffer(b []byte) {
 	if len(b) != 1<<class || class < minClassBits || class > maxClassBits {
 		return
 	}
-	classes[class-minClassBits].Put(&b)
+	classes[class-minClassBits].Put(&b[0])
 }

@@ -89,13 +89,16 @@ type Conn struct {
 	end          int
 	clientID     string // of the last request; cached because it rarely changes
 	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
-	received     func() // releases the memory that admitArrival reserved; nil if there is none
 	readFn       func(fd uintptr) bool
 	readN        int
 	readErr      error
 	partial      []byte // the beginning of a frame, while the connection waits without a buffer
 	readAt       time.Time
 	slowRequest  slowRequest
+
+	arrival      arrival // the memory that is reserved for the frame in buf
+	clientOnce   sync.Once
+	clientMemory *clientMemory // see Conn.client
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
 
@@ -186,6 +189,7 @@ func (c *Conn) serve() {
 	c.handler.Close()
 	c.releaseBuffers()
 	c.releaseArrival()
+	c.leaveClient()
 }
 
 // badFrameError says why the bytes that have arrived are not a valid request.
@@ -228,6 +232,9 @@ func (c *Conn) readLoop() error {
 					return err
 				}
 				if !request {
+					if c.arrival.size > 0 {
+						c.dropLargeBuffer()
+					}
 					continue
 				}
 			}

@@ -4,23 +4,11 @@ import (
 	"encoding/binary"
 	"io"
 	"syscall"
-	"time"
 )
 
 // maxPartial is the largest incomplete frame that a connection copies aside while it waits for the rest. That lets it
 // return its pooled buffer during the wait.
 const maxPartial = 2 << 10
-
-// largeRequest is the size above which a request waits for memory before the rest of it is read.
-const largeRequest = 1 << 20
-
-// arrivalPatience is the longest time that a large request waits for that memory.
-const arrivalPatience = 30 * time.Second
-
-// maxArrival is how long a large request counts against the memory limit while it is being received. Without this bound, a
-// stalled client would block other large requests forever. It is shorter than the 10 seconds or more after which clients
-// give up on a request that is not being read, and retry.
-const maxArrival = 5 * time.Second
 
 // fill reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
 // connection holds no buffer while it waits.
@@ -107,8 +95,7 @@ func (c *Conn) fillPlain() error {
 func (c *Conn) nextFrame() ([]byte, error) {
 	have := c.end - c.start
 	if have < 4 {
-		c.makeRoom(4)
-		return nil, nil
+		return nil, c.makeRoom(4)
 	}
 	size := int(int32(binary.BigEndian.Uint32(c.buf[c.start:])))
 	if c.gate != nil {
@@ -127,36 +114,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	if c.restricted() {
 		return nil, c.makeSmallRoom(4 + size)
 	}
-	// Reserve the memory before the buffer grows.
-	if size > largeRequest && c.received == nil && have > min(bufferSize, len(c.buf))/2 {
-		if err := c.admitArrival(int64(size)); err != nil {
-			return nil, err
-		}
-	}
-	c.makeRoom(4 + size)
-	return nil, nil
-}
-
-// admitArrival waits until there is memory for a large request that has begun to arrive. The SASL gate is notified of the
-// delay, so that the delay does not count against the client.
-func (c *Conn) admitArrival(size int64) error {
-	if err := c.waitMuted(); err != nil { // wait out any throttling first, before memory is reserved
-		return err
-	}
-	began := time.Now()
-	c.received = c.server.arrivals.acquireFor(size, maxArrival)
-	if c.gate != nil {
-		c.gate.Delayed(time.Since(began))
-	}
-	return nil
-}
-
-// releaseArrival releases the memory that admitArrival took.
-func (c *Conn) releaseArrival() {
-	if c.received != nil {
-		c.received()
-		c.received = nil
-	}
+	return nil, c.makeRoom(4 + size)
 }
 
 // hasFrame reports whether the next request has arrived completely.
@@ -219,33 +177,37 @@ func (c *Conn) requestSize(size int) error {
 
 // makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows to at most twice
 // the bytes that have arrived, or to the size of the largest earlier frame. A client therefore cannot make the broker
-// allocate memory just by claiming a large length.
-func (c *Conn) makeRoom(size int) {
+// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see arrivals.
+func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
-		return
+		return nil
 	}
 	have := c.end - c.start
-	if c.start > 0 && have+min(size-have, bufferSize/2) <= len(c.buf) {
+	if c.start > 0 && (have < keyEnd || have+min(size-have, bufferSize/2) <= len(c.buf)) {
 		copy(c.buf, c.buf[c.start:c.end])
 		c.start, c.end = 0, have
-		return
+		return nil
 	}
 	if c.end < len(c.buf) {
-		return // fill the existing buffer first
+		return nil // fill the existing buffer first
+	}
+	if err := c.admitArrival(size); err != nil {
+		return err
 	}
 	var bigger []byte
-	if c.server.buffers.exhausted() {
+	if size <= bufferSize || c.server.buffers.exhausted() {
 		bigger = make([]byte, min(size, max(2*have, smallBufferSize)))
 	} else {
 		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))
 	}
-	if c.received != nil {
+	if c.arrival.size > 0 {
 		// Keep the next request out of this buffer. Otherwise it would hold on to the buffer while it waits for memory.
 		bigger = bigger[:min(size, len(bigger))]
 	}
 	copy(bigger, c.buf[c.start:c.end])
 	c.releaseBuffers()
 	c.buf, c.start, c.end = bigger, 0, have
+	return nil
 }
 
 // dropLargeBuffer switches back to a pooled buffer after a frame that needed a larger one, or that arrived while the pool

@@ -37,13 +37,13 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(time.Minute))
 		return conn
 	}
+	pool := s.arrivals.pools[largeLane]
 	awaitWaiting := func() {
-		for s.arrivals.waiting.Load() == 0 {
+		for pool.waiting.Load() == 0 {
 			time.Sleep(time.Millisecond)
 		}
 	}
-	s.arrivals.patience = 0 // for ever
-	s.arrivals.acquire(s.arrivals.limit)
+	pool.acquire(pool.limit)
 	large, small := dial(), dial()
 	go func() {
 		large.Write(request(0, 0))
@@ -56,19 +56,19 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	s.Testing().Sweep(time.Hour)
 	small.Write(largeFrame(0, largeRequest/2))
 	readResponse(t, small, 0)
-	if held := s.arrivals.Held(); held != s.arrivals.limit {
-		t.Errorf("%d bytes are held, not %d: a small request counts", held, s.arrivals.limit)
+	if held := pool.Held(); held != pool.limit {
+		t.Errorf("%d bytes are held, not %d: a small request counts", held, pool.limit)
 	}
-	s.arrivals.Release(s.arrivals.limit)
+	pool.Release(pool.limit)
 	for id := range int32(3) {
 		readResponse(t, large, 1+id)
 	}
-	s.arrivals.acquire(s.arrivals.limit)
+	pool.acquire(pool.limit)
 	large.Write(largeFrame(4, 3<<20)[:largeRequest/8])
 	awaitWaiting()
 	large.Close()
-	s.arrivals.Release(s.arrivals.limit)
-	for s.Testing().Connections() > 1 || s.arrivals.Held() > 0 {
+	pool.Release(pool.limit)
+	for s.Testing().Connections() > 1 || pool.Held() > 0 {
 		time.Sleep(time.Millisecond)
 	}
 }

@@ -212,6 +212,7 @@ func (s *Server) sweep(ctx context.Context) {
 		case <-tick.C:
 			s.tick()
 		}
+		s.sweepArrivals(s.coarseNow.Load())
 		most := s.settings.Load().ConnectionsMaxIdle
 		if most < 0 {
 			most = time.Minute

@@ -3,7 +3,6 @@ package server
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
@@ -14,8 +13,7 @@ import (
 // field turn may acquire memory.
 type MemoryPool struct {
 	limit    int64
-	oneLimit int64         // the limit for a single request
-	patience time.Duration // after this wait a request is admitted even if it does not fit; 0: never
+	oneLimit int64 // the limit for a single request
 	held     atomic.Int64
 
 	waiting atomic.Int32
@@ -33,8 +31,7 @@ func newMemoryPool(limit, oneLimit int64) *MemoryPool {
 }
 
 // acquire waits until size bytes fit. Requests are admitted in arrival order, so that small requests cannot starve a large
-// one. A request that has waited longer than p.patience is admitted even if it does not fit, but not before earlier
-// requests.
+// one.
 func (p *MemoryPool) acquire(size int64) {
 	if p.tryAcquire(size) {
 		return
@@ -44,37 +41,12 @@ func (p *MemoryPool) acquire(size int64) {
 	p.waiting.Add(1)
 	turn := p.nextTurn
 	p.nextTurn++
-	impatient := false
-	if p.patience > 0 {
-		defer time.AfterFunc(p.patience, func() {
-			p.mu.Lock()
-			impatient = true
-			p.room.Broadcast()
-			p.mu.Unlock()
-		}).Stop()
-	}
 	for !p.closed && (turn != p.turn || !p.take(size)) {
-		if impatient && turn == p.turn {
-			p.add(size)
-			break
-		}
 		p.room.Wait()
 	}
 	p.turn++
 	p.waiting.Add(-1)
 	p.room.Broadcast()
-}
-
-// acquireFor is like acquire, but releases the memory automatically when the given duration has passed. It is for requests
-// that may stall while they are being received.
-func (p *MemoryPool) acquireFor(size int64, most time.Duration) (release func()) {
-	p.acquire(size)
-	once := sync.OnceFunc(func() { p.Release(size) })
-	over := time.AfterFunc(most, once)
-	return func() {
-		over.Stop()
-		once()
-	}
 }
 
 // tryAcquire reserves size bytes without waiting, if they fit and no other request is waiting.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -38,58 +37,6 @@ func TestLargeRequestIsNotPassedBySmallOnes(t *testing.T) {
 		p.Release(90)
 		close(done)
 		small.Wait()
-	})
-}
-
-func TestPatienceForMemoryEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newMemoryPool(100, 100)
-		p.patience = time.Minute
-		p.acquire(500) // fits, being alone
-		var mu sync.Mutex
-		var passed []int64
-		check := func(want ...int64) {
-			t.Helper()
-			synctest.Wait()
-			mu.Lock()
-			defer mu.Unlock()
-			if !slices.Equal(passed, want) {
-				t.Fatalf("%d let through, want %d", passed, want)
-			}
-		}
-		for _, size := range []int64{90, 20, 10} {
-			go func() {
-				p.acquire(size)
-				mu.Lock()
-				passed = append(passed, size)
-				mu.Unlock()
-			}()
-			time.Sleep(time.Second)
-		}
-		check()
-		time.Sleep(time.Minute - 2*time.Second) // the patience of the second is over now
-		check(90, 20)
-		p.Release(500)
-		check(90, 20) // 110 are held
-		p.Release(90)
-		check(90, 20, 10)
-	})
-}
-
-func TestStalledRequestDoesNotKeepMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newMemoryPool(100, 100)
-		stalled := p.acquireFor(90, time.Second)
-		quick := p.acquireFor(50, time.Second) // waits until the other no longer counts
-		if p.Held() != 50 {
-			t.Errorf("%d held, want 50", p.Held())
-		}
-		stalled()
-		quick()
-		time.Sleep(time.Minute)
-		if p.Held() != 0 {
-			t.Errorf("%d held after the end", p.Held())
-		}
 	})
 }
 

@@ -21,6 +21,9 @@ type Options struct {
 	Settings Settings
 	Logger   *slog.Logger // nil: discards
 	Repeats  Repeats      // rate-limits repeated log lines; if nil, every line is written
+	// IsBetweenNodes reports whether a request with this API key, which may be any number, comes from another broker or a
+	// controller. Such a request never waits for memory while it is received. It may be nil.
+	IsBetweenNodes func(s *Session, key int16) bool
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
 	RequestMemoryBytes int64 // queued.max.request.bytes; by default there is room for a few of the largest requests
@@ -80,7 +83,8 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
-	arrivals        *MemoryPool // the memory of large requests that are still being received
+	arrivals        *arrivals
+	clients         clients
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
 	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
@@ -108,9 +112,8 @@ func New(o Options) *Server {
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
 		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
-		arrivals: newMemoryPool(processLimit/4, 0),
+		arrivals: newArrivals(processLimit), clients: clients{of: map[clientKey]*clientMemory{}},
 	}
-	s.arrivals.patience = arrivalPatience
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.coarseNow.Store(1)
 	s.authTimeout.Store(int64(authTimeout))
@@ -187,7 +190,6 @@ func (s *Server) Close() {
 	s.CloseListeners()
 	s.CloseConnections("", nil)
 	s.Memory.close()
-	s.arrivals.close()
 	s.cancel()
 }
 

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"net/netip"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// clientKey tells clients apart for the limits on memory. All connections of one principal from one network (see
+// [auth.NetworkOf]) are one client.
+type clientKey struct {
+	principal auth.Principal
+	network   netip.Addr
+}
+
+// clientMemory is what the connections of one client hold together.
+type clientMemory struct {
+	key         clientKey
+	connections int // guarded by clients.mu
+
+	arrivals [lanes]*MemoryPool // half of each of the server's lanes
+}
+
+// clients has an entry for each client with an open connection that has needed memory.
+//
+// Lock order: mu is a leaf.
+type clients struct {
+	mu sync.Mutex
+	of map[clientKey]*clientMemory
+}
+
+// client returns the entry of the connection's client. The session at the first call decides which entry that is. The
+// result may be nil after leaveClient. It is safe for concurrent use.
+func (c *Conn) client() *clientMemory {
+	c.clientOnce.Do(func() {
+		session, all := c.session.Load(), &c.server.clients
+		key := clientKey{session.Principal, auth.NetworkOf(session.Host.WithZone(""))}
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		entry := all.of[key]
+		if entry == nil {
+			entry = &clientMemory{key: key}
+			for l, pool := range c.server.arrivals.pools {
+				entry.arrivals[l] = newMemoryPool(pool.limit/2, 0)
+			}
+			all.of[key] = entry
+		}
+		entry.connections++
+		c.clientMemory = entry
+	})
+	return c.clientMemory
+}
+
+// leaveClient removes the client's entry if this was its last connection. It is called once, when reading has ended.
+func (c *Conn) leaveClient() {
+	c.clientOnce.Do(func() {}) // a later call of Conn.client must not create an entry
+	entry, all := c.clientMemory, &c.server.clients
+	if entry == nil {
+		return
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if entry.connections--; entry.connections == 0 {
+		delete(all.of, entry.key)
+	}
+}
