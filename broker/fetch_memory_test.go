@@ -2,16 +2,24 @@ package broker_test
 
 import (
 	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A fetch that waits keeps the records that it has copied or converted, and so does an answer that the client does not
-// read.
+// A fetch that waits keeps the records that it has copied. An answer that the client does not read also keeps those that
+// were converted.
 func TestWaitingFetchesOfAConnectionTakeBoundedMemory(t *testing.T) {
 	liveBytes := func() int64 {
 		var stats runtime.MemStats
@@ -48,4 +56,91 @@ func TestWaitingFetchesOfAConnectionTakeBoundedMemory(t *testing.T) {
 			w.conn.Close()
 		})
 	}
+}
+
+// The clients of this test are connected by pipes, which have no buffers. What a client does not read stays in the broker.
+func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
+	const limit, batches, valueSize = 2 << 20, 18, 50_000
+	const oneBatch = valueSize + 100
+	b := brokertest.Start(t, "socket.request.max.bytes=200000", fmt.Sprint("queued.max.request.bytes=", 2*limit))
+	w := dial(t, b)
+	makeTopic(w, "t")
+	for range batches {
+		w.produceBatch("t", oneRecord(t, "k", strings.Repeat("v", valueSize)))
+	}
+	attach := func(user string) *wire {
+		conn, err := b.Broker().Sockets.Attach(server.Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		conn.SetDeadline(time.Now().Add(time.Minute))
+		return &wire{t: t, conn: conn}
+	}
+	fetchFrom := func(version int16, offset int64, maxWaitMs int32) *kmsg.FetchRequest {
+		fetch := fetchRequest("t", offset)
+		fetch.SetVersion(version)
+		fetch.ReplicaID, fetch.MinBytes, fetch.MaxBytes, fetch.MaxWaitMillis = -1, 1, 1<<20, maxWaitMs
+		return fetch
+	}
+	records := func(w *wire, fetch *kmsg.FetchRequest) int {
+		got := w.call(fetch).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		if got.ErrorCode != 0 || got.HighWatermark != batches {
+			t.Fatalf("v%d: error %d, high watermark %d", fetch.Version, got.ErrorCode, got.HighWatermark)
+		}
+		return len(got.RecordBatches)
+	}
+	var stalled []*wire
+	unread := 0
+	stall := func(user string) { // reads only the size of the answer
+		w := attach(user)
+		w.send(fetchFrom(3, 0, 0))
+		var size [4]byte
+		if _, err := io.ReadFull(w.conn, size[:]); err != nil {
+			t.Fatal(err)
+		}
+		stalled, unread = append(stalled, w), unread+int(binary.BigEndian.Uint32(size[:]))
+	}
+	converted := b.Broker().Server().Converted
+
+	for range 10 {
+		stall("greedy")
+	}
+	if unread > limit/2+oneBatch {
+		t.Fatalf("one client holds %d bytes, want at most half of %d", unread, limit)
+	}
+	// Another client gets fewer records than it asks for, but whole messages.
+	for version := range int16(4) {
+		message := valueSize + 1 + 26 + 8*int(version/2)
+		if size := records(attach(fmt.Sprint("other", version)), fetchFrom(version, 0, 0)); size == 0 || size%message != 0 {
+			t.Errorf("v%d: %d bytes, want some messages of %d bytes", version, size, message)
+		}
+	}
+	eventually(t, func() bool { return converted() <= int64(unread) })
+	for i := range 40 {
+		stall(fmt.Sprint(i))
+	}
+	if unread > limit+oneBatch {
+		t.Fatalf("all clients hold %d bytes, want at most %d", unread, limit)
+	}
+	// Without memory, an old fetch is answered without records and long before its deadline. New clients need no memory.
+	if size := records(w, fetchFrom(3, 0, 1<<30)); size != 0 {
+		t.Errorf("%d bytes were converted beyond the limit", size)
+	}
+	if size := records(w, fetchFrom(11, 0, 0)); size < batches*valueSize {
+		t.Errorf("a new client got %d bytes", size)
+	}
+	for _, w := range stalled {
+		w.conn.Close()
+	}
+	eventually(t, func() bool { return converted() == 0 })
+	if size := records(w, fetchFrom(3, batches-2, 0)); size < 2*valueSize {
+		t.Errorf("%d bytes after the memory was released", size)
+	}
+
+	// A fetch that waits for more records holds none.
+	waiting, before := fetchFrom(3, batches-2, 1<<30), b.Broker().Metrics.FetchConversion.Load()
+	waiting.MinBytes = 1 << 20
+	w.send(waiting)
+	eventually(t, func() bool { return b.Broker().Metrics.FetchConversion.Load() > before && converted() == 0 })
 }

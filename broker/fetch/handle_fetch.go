@@ -40,7 +40,7 @@ type fetch struct {
 	replica      bool
 	replicaID    int32
 	replicaEpoch int64     // the follower's broker epoch
-	holdUntil    time.Time // how long a follower with a newer leader epoch may wait; see earlyFollowerHold
+	holdUntil    time.Time // how long the fetch may wait while it is held; see earlyFollowerHold and starvedWait
 	rack         string    // the consumer's rack, if it may be redirected to a follower in that rack (KIP-392); else ""
 	upTo         log.UpTo
 	minBytes     int64
@@ -53,7 +53,8 @@ type fetch struct {
 	expired server.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
 	large   bool        // the fetch has reserved memory; see fetch.admit
-	held    atomic.Bool // the fetch is waiting for this broker to learn the follower's newer leader epoch
+	held    atomic.Bool // the fetch is waiting for this broker to learn the follower's newer leader epoch, or is starved
+	starved bool        // the last read has left out records, because there was no memory to convert them
 	ended   bool
 }
 

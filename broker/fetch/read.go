@@ -27,7 +27,7 @@ const maxInline = 1 << 20
 func (f *fetch) read() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
-	f.r.Scratch = f.r.Scratch[:0]
+	f.r.Scratch, f.starved = f.r.Scratch[:0], false
 	image := f.h.Image()
 	enough := len(f.partitions) == 0 && !f.isFed()
 	left, got, found := f.maxBytes, int64(0), int64(0)
@@ -57,7 +57,10 @@ func (f *fetch) read() bool {
 		}
 	}
 	f.h.Metrics.Fetches.Add(found)
-	return enough || got >= f.minBytes
+	if f.starved {
+		f.holdForMemory()
+	}
+	return enough || got >= f.minBytes || f.starved && got > 0
 }
 
 // readPartition reads one partition. The result refers to a region of the log file, and only small or converted records
@@ -226,7 +229,25 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 	if !f.h.Config().TopicDownConversion(f.h.Image().Config(metadata.TopicResource, p.name)) {
 		return protocol.ErrUnsupportedVersion
 	}
+	offset := p.fetchOffset
 	for range maxEmptyReads {
+		size := res.region.Size()
+		if granted := f.r.ReserveConverted(size); granted < size {
+			// Convert fewer batches, or none. The limit at which v0–v2 cut the records stays the same, because a cut first
+			// message would tell the client that the message is too large for it.
+			f.starved, res.out.RecordsSize = true, 0
+			res.region.Release()
+			if granted == 0 {
+				return nil
+			}
+			data, err := l.Read(offset, int(granted), f.upTo, true)
+			if err != nil {
+				f.r.HoldConverted(int64(len(f.r.Scratch)))
+				return err
+			}
+			res.region, next = data.Region, data.NextOffset
+			f.r.HoldConverted(int64(len(f.r.Scratch)) + res.region.Size()) // a single batch may be larger than what was granted
+		}
 		if err := f.downConvert(p, res, most); err != nil || res.to > res.from {
 			return err
 		}
@@ -238,7 +259,7 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 			data.Region.Release()
 			return nil
 		}
-		res.region, next = data.Region, data.NextOffset
+		res.region, offset, next = data.Region, next, data.NextOffset
 	}
 	f.r.Scratch = append(f.r.Scratch, overflow[:min(len(overflow), most)]...)
 	res.to = len(f.r.Scratch)
@@ -246,10 +267,31 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 	return nil
 }
 
+// starvedWait is how long a fetch waits that has found records, but no memory to convert them. It then reads again and is
+// answered. Without the wait, the client would repeat its fetch as fast as it can.
+const starvedWait = 100 * time.Millisecond
+
+// holdForMemory makes the fetch wait for starvedWait, if it waits, although its partitions have records.
+func (f *fetch) holdForMemory() {
+	f.held.Store(true)
+	if f.holdUntil = time.Now().Add(starvedWait); f.deadline.Before(f.holdUntil) {
+		f.holdUntil = f.deadline
+	}
+}
+
+// dropConverted frees the converted records of a fetch that will read again.
+func (f *fetch) dropConverted() {
+	if f.r.Version <= 3 {
+		f.r.Scratch = nil
+		f.r.HoldConverted(0)
+	}
+}
+
 // downConvert converts the records of a region to the message format for a client of Fetch v0–v3: magic 0 up to v1, magic
 // 1 for v2 and v3.
 func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error {
 	defer res.region.Release()
+	defer func() { f.r.HoldConverted(int64(len(f.r.Scratch))) }()
 	magic := int8(0)
 	if f.r.Version >= 2 {
 		magic = 1

@@ -28,6 +28,7 @@ func (f *fetch) lookLocked() bool {
 			return true
 		}
 		f.dropRegions()
+		f.dropConverted()
 		if f.isFed() {
 			if f.parkOnFeed() {
 				break
@@ -44,8 +45,8 @@ func (f *fetch) lookLocked() bool {
 	return false
 }
 
-// maxWaitingFetches limits how many fetches of one connection may wait. Each holds on to the records that it copies or
-// converts, and all of them may complete at once, when it is too late to apply backpressure to the connection. Additional
+// maxWaitingFetches limits how many fetches of one connection may wait. Each holds on to the records that it copies,
+// and all of them may complete at once, when it is too late to apply backpressure to the connection. Additional
 // fetches are answered with whatever is available. That cannot make a client spin, because their responses are queued
 // behind those of the waiting fetches.
 const maxWaitingFetches = 4
@@ -132,7 +133,7 @@ func (f *fetch) goOn(waiter *replication.Waiter) {
 // available estimates how many bytes could be read from the partitions now.
 func (f *fetch) available() int64 {
 	if f.held.Load() {
-		return 0 // there are bytes, but they cannot be read before this broker knows the leader epoch
+		return 0 // there are bytes, but they cannot be read before this broker knows the leader epoch, or has memory to convert them
 	}
 	var sum int64
 	for i := range f.partitions {

@@ -3,6 +3,7 @@ package server
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/auth"
 )
@@ -19,7 +20,8 @@ type clientMemory struct {
 	key         clientKey
 	connections int // guarded by clients.mu
 
-	arrivals [lanes]*MemoryPool // half of each of the server's lanes
+	arrivals  [lanes]*MemoryPool // half of each of the server's lanes
+	converted atomic.Int64       // bytes; see convertedMemory
 }
 
 // clients has an entry for each client with an open connection that has needed memory.

@@ -99,6 +99,7 @@ type Conn struct {
 	arrival      arrival // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.client
+	converted    atomic.Int64  // bytes; see convertedMemory
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
 
@@ -336,6 +337,7 @@ func (c *Conn) close() {
 			r.onClose = nil
 		}
 	}
+	c.addConverted(-c.out.converted)
 	c.out.release()
 	c.room.Broadcast()
 	nc := c.net

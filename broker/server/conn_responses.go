@@ -129,6 +129,7 @@ func (c *Conn) drainLocked() {
 	for r := c.head; r != nil && r.done; r = c.head {
 		if c.closed || c.out.hangUp {
 			c.held -= r.held()
+			c.addConverted(-r.converted)
 			r.releaseAttachments()
 		} else {
 			c.unsent += c.out.add(r)
@@ -228,6 +229,7 @@ func (c *Conn) writeLoop() error {
 		size, held := taken.size, len(taken.bytes)
 		err := taken.writeTo(c)
 		hangUp := taken.hangUp
+		c.addConverted(-taken.converted)
 		taken.reset()
 
 		c.mu.Lock()

@@ -18,11 +18,12 @@ var errRegionShort = errors.New("a log file is shorter than its index says")
 
 // output is a run of answers on its way to a socket: bytes, with regions of log files between them.
 type output struct {
-	bytes   []byte
-	buffer  *buffer      // the pooled buffer that backs the slice above, or nil
-	regions []Attachment // their At fields are positions in the slice above
-	size    int          // total size, including regions
-	hangUp  bool         // close the connection after this output has been sent
+	bytes     []byte
+	buffer    *buffer      // the pooled buffer that backs the slice above, or nil
+	regions   []Attachment // their At fields are positions in the slice above
+	size      int          // total size, including regions
+	converted int64        // the reservations of the answers; see Request.ReserveConverted
+	hangUp    bool         // close the connection after this output has been sent
 }
 
 func (o *output) empty() bool { return o.size == 0 && !o.hangUp }
@@ -50,6 +51,7 @@ func (o *output) add(r *Request) (size int) {
 	}
 	o.bytes = append(o.bytes, r.Encoded[done:]...)
 	o.size += size
+	o.converted += r.converted
 	return size
 }
 
@@ -109,7 +111,7 @@ func (o *output) reset() {
 	if cap(o.regions) > 64 {
 		o.regions = nil
 	}
-	o.size, o.hangUp = 0, false
+	o.size, o.converted, o.hangUp = 0, 0, false
 }
 
 // writeTo sends the output. It releases all regions, also after an error.

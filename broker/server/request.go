@@ -49,6 +49,8 @@ type Request struct {
 
 	countedIn *APIMetrics // see CountIn
 
+	converted int64 // bytes; see ReserveConverted
+
 	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
 
 	next     *Request // in the connection's queue; guarded by conn.mu

@@ -85,6 +85,7 @@ type Server struct {
 	buffers         bufferPool
 	arrivals        *arrivals
 	clients         clients
+	converted       convertedMemory
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
 	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
@@ -114,6 +115,7 @@ func New(o Options) *Server {
 		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
 		arrivals: newArrivals(processLimit), clients: clients{of: map[clientKey]*clientMemory{}},
 	}
+	s.converted.limit = s.Memory.limit / 2
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.coarseNow.Store(1)
 	s.authTimeout.Store(int64(authTimeout))

@@ -83,6 +83,9 @@ func (t Testing) HoldMemory() (release func()) {
 	return sync.OnceFunc(func() { t.s.Memory.Release(limit) })
 }
 
+// Converted returns how many bytes of converted records are counted.
+func (t Testing) Converted() int64 { return t.s.converted.held.Load() }
+
 // ServeConn serves requests from nc, which need not be a socket, until it ends.
 func (t Testing) ServeConn(nc net.Conn) { newConn(t.s, t.s.listeners[0], nc, 0).serve() }
 
