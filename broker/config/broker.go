@@ -18,7 +18,7 @@ type Broker struct {
 	MetadataLogDir   string    `key:"metadata.log.dir"`        // else the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off
 	LogFormat        string    `key:"barnabas.log.format"`     // kafka or json
-	LogLevel         string    `key:"barnabas.log.level"`      // ERROR, WARN, INFO or DEBUG
+	LogLevel         string    `key:"barnabas.log.level"`      // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
 	PrincipalMapping string    `key:"ssl.principal.mapping.rules"`
 
 	ConsoleHistoryInterval time.Duration `key:"barnabas.console.history.interval.ms"`

@@ -134,3 +134,11 @@ func TestHeartbeatsMustBeMoreOftenThanSessionsEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestLogLevelTakesAllLevelsOfKafka(t *testing.T) {
+	for text, want := range map[string]string{"trace": "TRACE", "FATAL": "FATAL", "Info": "INFO"} {
+		if got := mustLoad(t, "barnabas.log.level="+text).Broker().LogLevel; got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
