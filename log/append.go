@@ -452,22 +452,30 @@ func (l *Log) openForAppendLocked(s *segment) (*openSegment, *activeIndexes, err
 	return o, x, nil
 }
 
-func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
-	dir := l.Dir()
-	if s.size.Load() == 0 && s.maxTimestamp.Load() == timestampUnknown {
-		// Nothing has been written to the segment, so any index files under its name are left over from an earlier
-		// segment.
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-			if err := removeIfExists(l.fs(), s.path(dir, suffix)); err != nil {
-				return nil, err
+// openIndexesLocked opens the two indexes of a segment. If nothing has been written to the segment, they are empty.
+func (l *Log) openIndexesLocked(s *segment) (offsets, times *sparseIndex, err error) {
+	dir, inNewDir := l.Dir(), s.inNewDir
+	s.inNewDir = false
+	offsetsPath, timesPath := s.path(dir, indexSuffix), s.path(dir, timeIndexSuffix)
+	if s.size.Load() > 0 || s.maxTimestamp.Load() != timestampUnknown {
+		if offsets, err = openSparseIndex(l.fs(), offsetsPath, offsetEntrySize); err == nil {
+			times, err = openSparseIndex(l.fs(), timesPath, timeEntrySize)
+		}
+		return offsets, times, err
+	}
+	if !inNewDir {
+		// Any index files under the segment's name are left over from an earlier segment.
+		for _, path := range []string{offsetsPath, timesPath} {
+			if err := removeIfExists(l.fs(), path); err != nil {
+				return nil, nil, err
 			}
 		}
 	}
-	offsets, err := openSparseIndex(l.fs(), s.path(dir, indexSuffix), offsetEntrySize)
-	if err != nil {
-		return nil, err
-	}
-	times, err := openSparseIndex(l.fs(), s.path(dir, timeIndexSuffix), timeEntrySize)
+	return emptySparseIndex(l.fs(), offsetsPath, offsetEntrySize), emptySparseIndex(l.fs(), timesPath, timeEntrySize), nil
+}
+
+func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
+	offsets, times, err := l.openIndexesLocked(s)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,8 @@
 package log
 
 import (
+	"sync"
+
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -16,6 +18,10 @@ type GroupAppend struct {
 	appending bool // the records passed validation and there are batches to append
 }
 
+// validators is a pool of *protocol.Validator. A validator keeps only buffers between calls, so all managers of a process
+// share the pool. Otherwise each broker of a test would allocate these buffers for its first compressed batch.
+var validators = sync.Pool{New: func() any { return new(protocol.Validator) }}
+
 // maxGroupBytes limits the total size of the batches that are combined into one write.
 const maxGroupBytes = 64 << 10
 
@@ -25,8 +31,8 @@ const maxGroupBytes = 64 << 10
 func (l *Log) AppendGroup(group []GroupAppend) {
 	cfg := l.config.Load()
 	now := l.manager.nowMs()
-	v := l.manager.validators.Get().(*protocol.Validator)
-	defer l.manager.validators.Put(v)
+	v := validators.Get().(*protocol.Validator)
+	defer validators.Put(v)
 	for len(group) > 0 {
 		n := l.validateGroup(v, group, cfg, now)
 		l.appendValidated(group[:n], cfg, now)

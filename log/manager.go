@@ -142,7 +142,6 @@ type Manager struct {
 
 	producerCount int // number of producers in all logs when RunProducerLimit, its only user, last counted
 
-	validators   sync.Pool // of *protocol.Validator
 	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
 	scanners     sync.Pool // of *batchScanner
 	longScanners sync.Pool // of *batchScanner with large windows
@@ -176,7 +175,6 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 		logs: make(map[protocol.TopicPartition]*Log), futures: make(map[protocol.TopicPartition]*Log),
 		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
 	}
-	m.validators.New = func() any { return &protocol.Validator{} }
 	m.groupBuffers.New = func() any { return new([]byte) }
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }
 	m.longScanners.New = func() any { return newBatchScanner(longScanWindow) }

@@ -91,7 +91,8 @@ func (m *Manager) Create(tp protocol.TopicPartition, topicID protocol.UUID, cfg 
 // batch. Nothing is synced: if a power cut loses these files, the broker creates them again.
 func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
 	dir := l.Dir()
-	if err := m.opts.FS.Mkdir(dir, 0o755); err != nil {
+	err := m.opts.FS.Mkdir(dir, 0o755)
+	if err != nil {
 		if info, statErr := m.opts.FS.Stat(dir); statErr != nil || !info.IsDir() {
 			return l.creationError("create the directory", err)
 		}
@@ -107,7 +108,7 @@ func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
 	}
 	now := m.nowMs()
 	s := newSegment(0, now)
-	s.jitter = m.jitter(l.Config())
+	s.jitter, s.inNewDir = m.jitter(l.Config()), err == nil
 	l.segments.Store(&segmentList{s})
 	l.lastFlushMs.Store(now)
 	return nil

@@ -41,6 +41,7 @@ type segment struct {
 	firstTimestamp     int64        // max timestamp of the first batch; segment.ms counts from it
 	created            int64        // ms; segment.ms counts from here if the first append has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
+	inNewDir           bool         // the directory was created with this segment, and its indexes have not been loaded yet
 	bytesSinceIndex    int64        // since the last index entry
 	jitter             int64        // ms; subtracted from segment.ms
 }

@@ -102,11 +102,9 @@ func (x *sparseIndex) setPath(path string) { x.path.Store(&path) }
 
 // openSparseIndex reads the end of the index file at path, which need not exist.
 func openSparseIndex(fsys FS, path string, entrySize int) (*sparseIndex, error) {
-	x := newSparseIndex(fsys, path, entrySize)
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
-		x.tail.Store(newIndexTail(0, 0, nil))
-		return x, nil
+		return emptySparseIndex(fsys, path, entrySize), nil
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +114,15 @@ func openSparseIndex(fsys FS, path string, entrySize int) (*sparseIndex, error) 
 	if err != nil {
 		return nil, err
 	}
+	x := newSparseIndex(fsys, path, entrySize)
 	return x, x.reload(f, count)
+}
+
+// emptySparseIndex returns an index whose file does not exist yet.
+func emptySparseIndex(fsys FS, path string, entrySize int) *sparseIndex {
+	x := newSparseIndex(fsys, path, entrySize)
+	x.tail.Store(newIndexTail(0, 0, nil))
+	return x
 }
 
 // indexFileCount returns the number of entries in an index file. Apache Kafka preallocates index files, and a crash leaves
