@@ -3,6 +3,7 @@ package brokertest
 import (
 	"io/fs"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/barnabas-broker/barnabas/log"
 )
@@ -21,9 +22,10 @@ func (d *disk) Usage(name string) (total, usable int64, err error) {
 	return d.OS.Usage(name)
 }
 
-// OpenFile implements [log.FS].
+// OpenFile implements [log.FS]. O_NONBLOCK has no effect on a regular file. Without it, package os sets the flag and clears
+// it again, which takes four system calls.
 func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (log.File, error) {
-	f, err := d.OS.OpenFile(name, flag, perm)
+	f, err := d.OS.OpenFile(name, flag|syscall.O_NONBLOCK, perm)
 	if err != nil {
 		return nil, err
 	}
