@@ -27,6 +27,7 @@ const (
 	records     = 100_000
 	recordBytes = 100
 	rounds      = 11 // of the many records
+	sliceRounds = 5  // of each size in measureSlices
 )
 
 // broker is a running broker of either kind. Its topics have one partition, and are created at their first use.
@@ -54,8 +55,8 @@ func startFake(b *testing.B) broker {
 	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }}
 }
 
-// startSink starts a kfake that acknowledges records without checking or keeping them. No broker can be faster, so the time
-// that it takes is the client's own.
+// startSink starts a kfake that acknowledges records without checking or keeping them. The time that it takes is
+// nearly all the client's own.
 func startSink(b *testing.B) broker {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
@@ -105,8 +106,8 @@ func heapBytes() float64 {
 }
 
 // connect returns a client with franz-go's defaults, but without the push of metrics, for which Close would wait.
-func connect(b *testing.B, to broker) *kgo.Client {
-	client, err := kgo.NewClient(kgo.SeedBrokers(to.address), kgo.DisableClientMetrics(), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"))
+func connect(b *testing.B, to broker, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(to.address), kgo.DisableClientMetrics(), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"))...)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -127,6 +128,44 @@ func produce(b *testing.B, client *kgo.Client, values [][]byte) {
 	}
 }
 
+// orders returns a value of size bytes for each record.
+func orders(size int) [][]byte {
+	values, random := make([][]byte, records), rand.New(rand.NewPCG(1, 1))
+	for i := range values {
+		values[i] = fmt.Appendf(nil, `{"order":%d,"amount":%d,"customer":"%x","note":"%*s"}`, i, random.IntN(1000), random.Uint64(), size, "")[:size]
+	}
+	return values
+}
+
+// measureSlices measures one call of ProduceSync with all records, for new brokers of both kinds in turn. The client does not
+// compress, as with the defaults of Apache Kafka's client and librdkafka. So it does less work, and the brokers get more bytes.
+func measureSlices(b *testing.B, size int) (ours, fake *samples) {
+	values := orders(size)
+	round := func(s *samples, to broker) {
+		defer to.stop()
+		client := connect(b, to, kgo.ProducerBatchCompression(kgo.NoCompression()))
+		defer client.Close()
+		produce(b, client, values[:1])
+		all := make([]*kgo.Record, len(values))
+		for i, value := range values {
+			all[i] = kgo.SliceRecord(value)
+		}
+		runtime.GC()
+		s.measure(func() {
+			if err := client.ProduceSync(b.Context(), all...).FirstErr(); err != nil {
+				b.Fatal(err)
+			}
+		})
+		to.reset() // frees the records
+	}
+	ours, fake = new(samples), new(samples)
+	for range sliceRounds {
+		round(ours, startOurs(b))
+		round(fake, startFake(b))
+	}
+	return ours, fake
+}
+
 type side struct {
 	begin                      func(*testing.B) broker
 	running                    []broker
@@ -136,10 +175,7 @@ type side struct {
 
 // BenchmarkSideBySide prints a table; it is run once. After the starts, the two sides take turns.
 func BenchmarkSideBySide(b *testing.B) {
-	values, random := make([][]byte, records), rand.New(rand.NewPCG(1, 1))
-	for i := range values {
-		values[i] = fmt.Appendf(nil, `{"order":%d,"amount":%d,"customer":"%x","note":"%*s"}`, i, random.IntN(1000), random.Uint64(), recordBytes, "")[:recordBytes]
-	}
+	values := orders(recordBytes)
 	ours, fake := &side{begin: startOurs}, &side{begin: startFake}
 	sides := []*side{ours, fake}
 	for _, s := range sides {
@@ -185,6 +221,10 @@ func BenchmarkSideBySide(b *testing.B) {
 	row("heap of each", fmt.Sprintf("%.2f MB", ours.heapMB), fmt.Sprintf("%.2f MB", fake.heapMB), "0.5 MB", ours.heapMB <= 0.5)
 	row("first acknowledged produce", &ours.first, &fake.first, "kfake's", ours.first.median() <= fake.first.median())
 	row(fmt.Sprintf("%d records of %d bytes", records, recordBytes), &ours.many, &fake.many, "half of kfake's", ours.many.median() <= fake.many.median()/2)
+	for _, size := range []int{recordBytes, 10 * recordBytes} {
+		ours, fake := measureSlices(b, size)
+		row(fmt.Sprintf("%d of %d bytes, one uncompressed slice", records, size), ours, fake, "half of kfake's", ours.median() <= fake.median()/2)
+	}
 	row("Reset", &ours.resets, &fake.resets, "5 ms", ours.resets.median() <= 5*time.Millisecond)
 	table.Flush()
 	fmt.Printf("The client alone, with a broker that only acknowledges, takes %v for the %d records.\n", &alone, records)
