@@ -1,6 +1,7 @@
 package interbroker
 
 import (
+	"crypto/tls"
 	"net/netip"
 	"sync"
 
@@ -8,23 +9,24 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 )
 
-// maxWaitingRefusals is how many refusals may wait for the audit log. Further ones are only logged, so that a slow or
-// missing audit log never delays the listener or a change of the metadata.
-const maxWaitingRefusals = 1024
+// maxWaitingEvents is how many events may wait for the audit log. Further ones are dropped, so that a slow or missing
+// audit log never delays the listener or a change of the metadata. Successful logins may fill only half of the queue, so
+// that they leave room for refusals.
+const maxWaitingEvents = 2048
 
-// Audit writes the listener's refusals to an audit log until stop is called, beginning with those that have waited for
-// it. The function stop writes the refusals that still wait before it returns.
+// Audit writes the listener's logins and refusals to an audit log until stop is called, beginning with those that have
+// waited for it. The function stop writes the events that still wait before it returns.
 func (n *Network) Audit(to *audit.Log) (stop func()) {
 	stopped := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
 			select {
-			case e := <-n.refusals:
+			case e := <-n.events:
 				to.Note(*e)
 			case <-stopped:
-				for range len(n.refusals) {
-					to.Note(*<-n.refusals)
+				for range len(n.events) {
+					to.Note(*<-n.events)
 				}
 				return
 			}
@@ -33,6 +35,27 @@ func (n *Network) Audit(to *audit.Log) (stop func()) {
 	return func() {
 		close(stopped)
 		wg.Wait()
+	}
+}
+
+// auditLogin records that a peer has authenticated. The principal is empty for a node that knows the cluster secret.
+func (n *Network) auditLogin(s *stream, mechanism, principal string) {
+	if len(n.events) < maxWaitingEvents/2 {
+		n.audit(s.address, &audit.Event{Kind: audit.Authentication, Outcome: audit.Succeeded, Mechanism: mechanism, Principal: principal})
+	}
+}
+
+// auditWithoutSASL records a peer of a listener without SASL, as the listeners for clients do. byAddress says
+// that the peer's address determines its principal. A listener that authenticates no peer records nothing.
+func (n *Network) auditWithoutSASL(s *stream, byAddress bool) {
+	t, overTLS := s.Conn.(*tls.Conn)
+	switch {
+	case n.opts.Secret != nil:
+		n.auditLogin(s, "TLS", "")
+	case overTLS && (!byAddress || len(t.ConnectionState().PeerCertificates) > 0):
+		n.auditLogin(s, "TLS", s.principal.String())
+	case byAddress:
+		n.auditLogin(s, "ADDRESS", s.principal.String())
 	}
 }
 
@@ -57,7 +80,7 @@ func (n *Network) audit(peer netip.Addr, e *audit.Event) {
 		e.Reason = e.Reason[:maxReasonBytes] + "..."
 	}
 	select {
-	case n.refusals <- e:
+	case n.events <- e:
 	default:
 	}
 }

@@ -56,7 +56,7 @@ type Network struct {
 	opts     NetworkOptions
 	listener net.Listener // nil if this node only connects to others
 	streams  chan net.Conn
-	refusals chan *audit.Event // wait for Audit
+	events   chan *audit.Event // wait for Audit
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -74,7 +74,7 @@ func NewNetwork(listener net.Listener, opts NetworkOptions) *Network {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	n := &Network{opts: opts, listener: listener, streams: make(chan net.Conn), accepted: map[*stream]struct{}{},
-		refusals: make(chan *audit.Event, maxWaitingRefusals),
+		events:   make(chan *audit.Event, maxWaitingEvents),
 		computes: auth.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.Repeats{Every: time.Minute, Most: 1024}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if listener != nil {
@@ -222,8 +222,9 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 		config = a.TLS()
 	}
 	s := &stream{renewable: renewable{Conn: conn}, raw: conn, network: n, principal: auth.Anonymous, address: peerAddress(conn)}
+	byAddress := false
 	if a != nil {
-		s.principal, _ = a.AnonymousPrincipal(s.address)
+		s.principal, byAddress = a.AnonymousPrincipal(s.address)
 	}
 	if config != nil {
 		t, err := n.handshake(ctx, conn, config)
@@ -245,6 +246,8 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	var gate *auth.Gate
 	if n.opts.Secret == nil && a != nil && a.Gate() != nil {
 		gate = auth.NewGate(a.Gate(), auth.Peer{Listener: "CONTROLLER", Address: s.address, TLS: config != nil})
+	} else {
+		n.auditWithoutSASL(s, byAddress)
 	}
 	audited := false // a mechanism may send its refusal in a reply, before the gate closes
 	for {
@@ -263,6 +266,9 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 		if reason := cmp.Or(verdict.Refused, verdict.Err); reason != nil && !audited {
 			n.auditFailedLogin(s, cmp.Or(verdict.Mechanism, "SASL"), reason)
 			audited = true
+		}
+		if id := verdict.Authenticated; id != nil {
+			n.auditLogin(s, id.Mechanism, id.Principal.String())
 		}
 		switch verdict.Do {
 		case auth.Reply:

@@ -140,9 +140,9 @@ func (c *cluster) opened(store *raftstore.Store) {
 	}
 }
 
-// auditRefusals starts writing the refusals of the controller listener to the broker's audit log. A node that is only a
-// controller has no broker, and writes them to barnabas.audit.log.file.
-func (s *Server) auditRefusals(c config.Audit) {
+// auditControllerListener starts writing the listener's logins and refusals to the broker's audit log. A node that is
+// only a controller has no broker, and writes them to barnabas.audit.log.file.
+func (s *Server) auditControllerListener(c config.Audit) {
 	switch {
 	case s.cluster == nil:
 	case s.broker != nil:

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 )
 
-// refusalsAtController returns the complete events of the controller listener in an audit file.
-func refusalsAtController(t *testing.T, path string) (events []audit.Event) {
+// eventsAtController returns the complete events of the controller listener in an audit file.
+func eventsAtController(t *testing.T, path string) (events []audit.Event) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -29,9 +30,10 @@ func refusalsAtController(t *testing.T, path string) (events []audit.Event) {
 	return events
 }
 
-func TestControllerListenerAuditsRefusals(t *testing.T) {
+func TestControllerListenerAuditsLoginsAndRefusals(t *testing.T) {
 	for _, roles := range []string{"controller", "broker,controller"} {
-		t.Run(roles, func(t *testing.T) {
+		// The name becomes part of log.dirs, where a comma would begin a second directory.
+		t.Run(strings.ReplaceAll(roles, ",", " and "), func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.log")
 			c := newControllers(t, 1, "barnabas.audit.log.file="+path, "process.roles="+roles)
 			if roles != "controller" {
@@ -57,11 +59,14 @@ func TestControllerListenerAuditsRefusals(t *testing.T) {
 			wantClosed(t, helper)
 			stop()
 
-			events := refusalsAtController(t, path)
-			denials := map[string]int{}
+			events := eventsAtController(t, path)
+			denials, logins := map[string]int{}, map[string]int{}
 			for _, e := range events {
-				if e.Peer != "127.0.0.1" || e.Node != 1 || e.Reason == "" {
+				if e.Peer != "127.0.0.1" || e.Node != 1 || e.Reason == "" && e.Outcome != audit.Succeeded {
 					t.Errorf("incomplete event %+v", e)
+				}
+				if e.Kind == audit.Authentication && e.Outcome == audit.Succeeded && e.Mechanism == "PLAIN" {
+					logins[e.Principal]++
 				}
 				if e.Kind == audit.Authorization && e.Outcome == audit.Denied && e.Operation == acl.ClusterAction.Name() {
 					denials[e.Principal]++
@@ -69,6 +74,9 @@ func TestControllerListenerAuditsRefusals(t *testing.T) {
 			}
 			if n := denials["User:alice"]; n == 0 || n > most+2 || denials["User:helper"] == 0 || len(denials) != 2 {
 				t.Errorf("denials by principal: %v", denials)
+			}
+			if logins["User:alice"] < flood || logins["User:helper"] == 0 || logins["User:stranger"] != 0 {
+				t.Errorf("logins by principal: %v", logins)
 			}
 			if !slices.ContainsFunc(events, func(e audit.Event) bool {
 				return e.Kind == audit.Authentication && e.Outcome == audit.Failed && e.Mechanism == "PLAIN"

@@ -68,7 +68,7 @@ type Server struct {
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	producerState *log.ProducerStateConfig // read by all logs
-	stopAudit     func()                   // ends auditRefusals; may be nil
+	stopAudit     func()                   // ends auditControllerListener; may be nil
 }
 
 // Open starts a broker and returns once it serves clients.
@@ -176,7 +176,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	}()
 	s.logs.Identify(s.store.Image().ClusterID(), metadataDir)
 	if b.Metadata.NoBroker {
-		s.auditRefusals(b.Audit)
+		s.auditControllerListener(b.Audit)
 		return s, nil
 	}
 	scramPepper, err := pepper(secretsDir, !opts.NoSync)
@@ -200,7 +200,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.auditRefusals(b.Audit)
+	s.auditControllerListener(b.Audit)
 	return s, nil
 }
 
