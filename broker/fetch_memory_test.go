@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -143,4 +144,38 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	waiting.MinBytes = 1 << 20
 	w.send(waiting)
 	eventually(t, func() bool { return b.Broker().Metrics.FetchConversion.Load() > before && converted() == 0 })
+}
+
+// A record without key and value takes about 8 bytes in a batch, and 34 as a message.
+func TestRecordsThatGrowByConversionStayWithinTheirMemory(t *testing.T) {
+	const limit, batches, perBatch, messageSize = 600_000, 24, 1000, 34
+	b := brokertest.Start(t, "socket.request.max.bytes=200000", fmt.Sprint("queued.max.request.bytes=", 2*limit))
+	w := dial(t, b)
+	makeTopic(w, "t")
+	now := time.Now().UnixMilli()
+	for range batches {
+		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, slices.Repeat([]protocol.Record{{Timestamp: now}}, perBatch)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.produceBatch("t", batch)
+	}
+	for _, version := range []int16{2, 3} {
+		for offset := int64(0); offset < batches*perBatch; {
+			fetch := fetchRequest("t", offset)
+			fetch.SetVersion(version)
+			fetch.ReplicaID, fetch.MinBytes, fetch.MaxBytes, fetch.MaxWaitMillis = -1, 1, 1<<20, 1<<30
+			got := w.call(fetch).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+			if most := limit/3 + perBatch*messageSize; len(got) == 0 || len(got) > most || len(got)%messageSize != 0 {
+				t.Fatalf("v%d, offset %d: %d bytes, want whole messages of at most %d bytes together", version, offset, len(got), most)
+			}
+			for message := range slices.Chunk(got, messageSize) {
+				if at := int64(binary.BigEndian.Uint64(message)); at != offset {
+					t.Fatalf("v%d: offset %d, want %d", version, at, offset)
+				}
+				offset++
+			}
+			eventually(t, func() bool { return b.Broker().Server().Converted() == 0 })
+		}
+	}
 }

@@ -303,7 +303,7 @@ func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error
 		return err
 	}
 	from := len(f.r.Scratch)
-	scratch, err := protocol.DownConvert(f.r.Scratch, batches, magic, p.fetchOffset)
+	scratch, err := f.appendConverted(batches, magic, p.fetchOffset)
 	if err != nil {
 		return err
 	}
@@ -314,6 +314,36 @@ func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error
 	f.r.Scratch, res.from, res.to = scratch, from, len(scratch)
 	res.out.RecordsSize = res.to - res.from
 	return nil
+}
+
+// appendConverted appends the converted batches to the request's scratch buffer, and returns the result. The caller has
+// reserved memory for their stored size, but small records grow to several times that. appendConverted reserves the
+// difference as it goes, and leaves out the remaining batches if there is no more memory.
+func (f *fetch) appendConverted(batches []byte, magic int8, offset int64) ([]byte, error) {
+	scratch := f.r.Scratch
+	from, reserved := len(scratch), len(scratch)+len(batches)
+	for len(batches) > 0 {
+		if over := int64(len(scratch) - reserved); over > 0 {
+			if f.r.ReserveConverted(over) < over {
+				f.starved = true
+				break
+			}
+			reserved = len(scratch)
+		}
+		_, _, size, err := protocol.PeekBatch(batches)
+		if err != nil || size > len(batches) {
+			size = len(batches) // DownConvert tells a cut batch from a damaged one
+		}
+		longer, err := protocol.DownConvert(scratch, batches[:size], magic, offset)
+		if errors.Is(err, protocol.ErrUnsupportedCompressionType) && len(scratch) > from {
+			break // the next fetch gets the error
+		}
+		if err != nil {
+			return nil, err
+		}
+		scratch, batches = longer, batches[size:]
+	}
+	return scratch, nil
 }
 
 // failPartition turns an error into a partition's answer.
