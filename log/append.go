@@ -137,7 +137,7 @@ func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	x := a.segment.txnIndex.Load()
 	if x == nil {
 		x = OpenTransactionIndex(a.log.fs(), a.segment.path(a.log.Dir(), TxnIndexSuffix))
-		a.log.namesChanged.Store(true)
+		defer a.log.nameChanges.Add(1) // after Append has created the file
 	}
 	err := x.Append(t)
 	if err != nil && isShortage(err) {
@@ -232,8 +232,8 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 		if err != nil {
 			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batch at offset %d of %v from the leader: %v", h.baseOffset, l.partition, err)
 		}
-		if h.lastOffset <= set.lastOffset {
-			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batches of %v from the leader are out of order: %d after %d", l.partition, h.lastOffset, set.lastOffset)
+		if h.baseOffset <= set.lastOffset {
+			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batches of %v from the leader are out of order: %d after %d", l.partition, h.baseOffset, set.lastOffset)
 		}
 		if set.count == 0 {
 			set.firstOffset, set.rollOffset = h.baseOffset, h.baseOffset

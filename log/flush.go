@@ -52,7 +52,7 @@ func (l *Log) flushTo(offset int64) error {
 			return err
 		}
 	}
-	if newFiles || l.namesChanged.Load() {
+	if newFiles || l.namesChanged() {
 		if err := l.syncNames(); err != nil {
 			return err
 		}
@@ -71,13 +71,8 @@ func (l *Log) flushTo(offset int64) error {
 
 // syncNames syncs the log's directory, which makes its file names durable. The first call also makes partition.metadata
 // and the directory's own entry durable.
-func (l *Log) syncNames() (err error) {
-	l.namesChanged.Store(false)
-	defer func() {
-		if err != nil {
-			l.namesChanged.Store(true)
-		}
-	}()
+func (l *Log) syncNames() error {
+	changes := l.nameChanges.Load()
 	if !l.created.Load() {
 		if err := syncIfExists(l.fs(), filepath.Join(l.Dir(), PartitionMetadataName)); err != nil {
 			return err
@@ -90,8 +85,12 @@ func (l *Log) syncNames() (err error) {
 		return err
 	}
 	l.created.Store(true)
+	l.syncedNameChanges.Store(changes) // a concurrent call may store a lower number, which only costs another sync
 	return nil
 }
+
+// namesChanged reports whether files were created or removed that no completed sync of the directory covers.
+func (l *Log) namesChanged() bool { return l.syncedNameChanges.Load() != l.nameChanges.Load() }
 
 // gone reports whether a segment no longer belongs to the log, or is about to be replaced.
 func (l *Log) gone(s *segment) bool {
@@ -273,7 +272,7 @@ func (l *Log) syncBatches() error {
 			return err
 		}
 	}
-	if newFiles || l.namesChanged.Load() {
+	if newFiles || l.namesChanged() {
 		if err := l.syncNames(); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package log
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -181,6 +182,54 @@ func TestDamagedLeaderEpochKeepsTheEpochsOfTheLog(t *testing.T) {
 			if got := l.epochs.Load().Entries(); !slices.Equal(got, []EpochEntry{{0, 0}, {1, 2}, {2, 4}}) {
 				t.Errorf("%s, epoch %d in the last batch: the log has the epochs %v", stop, epoch, got)
 			}
+		}
+	}
+}
+
+// Recovery would cut the log at such a batch, and with it all that was acknowledged later.
+func TestFollowerRefusesOverlappingBatchesOfOneFetch(t *testing.T) {
+	l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS = newFaultyFS() }), nil)
+	fetch := func(second uint64) error {
+		a, b := testBatch(t, 3, 100, 1000), testBatch(t, 3, 100, 1000)
+		binary.BigEndian.PutUint64(b, second)
+		_, err := l.AppendFetched(slices.Concat(a, b), 0, noLeaderEpoch)
+		return err
+	}
+	if err := fetch(2); !errors.Is(err, protocol.ErrCorruptMessage) || l.LogEndOffset() != 0 {
+		t.Fatalf("offsets 2 to 4 after 0 to 2: %v, and the log ends at %d", err, l.LogEndOffset())
+	}
+	if err := fetch(3); err != nil {
+		t.Error(err)
+	}
+}
+
+// A batch with offsets of the next segment is either damaged, or was truncated and has come back. Only damage costs the
+// segments after it.
+func TestOffsetsOfTheNextSegment(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		offsets []uint64 // of the batches in the first segment; the second one has the offsets 9 to 11
+		end     int64
+	}{
+		{"damaged", []uint64{0, 1 << 20, 6}, 3},
+		{"truncated", []uint64{6, 9, 12}, 12},
+		{"truncated after a gap", []uint64{0, 20, 23}, 12},
+	} {
+		fsys := newFaultyFS()
+		options := func(o *ManagerOptions) { o.FS = fsys }
+		size := len(testBatch(t, 3, 100, 1000))
+		m := testManager(t, "/d", options)
+		l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = int64(3 * size) }))
+		for range 4 {
+			mustAppend(t, l, testBatch(t, 3, 100, 1000))
+		}
+		mustClose(t, m)
+		for i, offset := range tt.offsets {
+			binary.BigEndian.PutUint64(fsys.names["/d/t-0/"+segmentName(0, logSuffix)].data[i*size:], offset)
+		}
+		delete(fsys.names, "/d/t-0/"+segmentName(0, indexSuffix)) // so the start reads the segment
+		if end := testManager(t, "/d", options).Get(testPartition).LogEndOffset(); end != tt.end {
+			t.Errorf("%s: the log ends at %d, want %d", tt.name, end, tt.end)
 		}
 	}
 }

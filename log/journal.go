@@ -152,6 +152,9 @@ func (j *journal) beginLocked(f *journalFile) error {
 	if err := j.dir.claim(); err != nil {
 		return err
 	}
+	if err := j.syncOldLocked(); err != nil {
+		return err
+	}
 	if err := j.openFile(f); err != nil {
 		return err
 	}
@@ -313,7 +316,8 @@ func (j *journal) forget(l *Log) error {
 }
 
 // syncOldLocked syncs the files of an earlier process, once. It may have been killed when it had made records void and
-// not synced that. A power cut would then bring back records of which this process does not know.
+// not synced that. A power cut would then bring back records of which this process does not know. If it had
+// erased a header, that file could also come back with a higher generation than the files of this process.
 func (j *journal) syncOldLocked() error {
 	for _, f := range j.files {
 		if f.isOld && !j.oldSynced {

@@ -3,6 +3,7 @@ package log
 import (
 	"cmp"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -165,5 +166,39 @@ func TestTruncatedRecordsStayVoidAfterKillAndPowerCut(t *testing.T) {
 			}
 			kill(m)
 		}
+	}
+}
+
+// A process can be killed when it has erased the header of the newest file and not synced that. The next one begins with
+// lower generations. If a power cut brought the header back, an old truncation would make the new records void.
+func TestOldTruncationDoesNotVoidNewRecords(t *testing.T) {
+	fsys := &hookFS{faultyFS: newFaultyFS()}
+	m, logs := openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID, o.journalFileSize = true, "1", 1 })
+	for range 5 {
+		appendDurably(t, logs[0])
+	}
+	if cut, err := truncateTo(logs[0], 1); !cut || err != nil {
+		t.Fatal(cut, err)
+	}
+	newest := "/d/" + m.dirs[0].journal.current.name
+	kill(m)
+	clear(fsys.names[newest].data[:journalHeaderSize])
+	fsys.beforeOpen = func(name string, flag int) error {
+		if name == newest && flag&os.O_CREATE != 0 {
+			return syscall.EMFILE // so the file is not emptied yet
+		}
+		return nil
+	}
+	m, logs = openPartitions(t, fsys, 1, func(o *ManagerOptions) { o.NoBackground, o.BootID = true, "1" })
+	for range 3 {
+		appendDurably(t, logs[0])
+	}
+	kill(m)
+	for seed := range uint64(16) {
+		m, logs = openPartitions(t, fsys.cutPower(rand.New(rand.NewPCG(seed, 1))), 1, func(o *ManagerOptions) { o.NoBackground = true })
+		if end := logs[0].LogEndOffset(); end != 4 {
+			t.Errorf("seed %d: 4 records were synced, and the log ends at %d", seed, end)
+		}
+		kill(m)
 	}
 }

@@ -20,7 +20,7 @@ func (l *Log) journalTail() (t journalTail, ok bool) {
 	defer l.mu.Unlock()
 	s := l.segments.Load().active()
 	t = journalTail{l, l.truncations.Load(), s, l.durableOffset.Load(), l.logEndOffset.Load(), l.durablePos, s.size.Load()}
-	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.namesChanged.Load() &&
+	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.namesChanged() &&
 		l.successor == nil && l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
 	return t, ok
 }

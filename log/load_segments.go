@@ -70,7 +70,8 @@ func (r *logLoad) recoverSegments() (int64, error) {
 // endAfterCleanStop returns the end of the last segment after a clean shutdown. If sound is false, the segment must be
 // recovered. No checksum covers the base offset of a batch, so the end is compared with the recovery point, which a clean
 // shutdown leaves at the log end offset. The two also differ after a truncation into a batch, and if the files were
-// replaced by hand. Recovery cuts nothing then.
+// replaced by hand. Recovery cuts nothing then, unless the last batch follows a gap and the recovery point lies in that gap
+// or in the batch: that looks the same as damage.
 func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err error) {
 	end, err = r.log.endOfSegment(s)
 	switch {

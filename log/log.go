@@ -112,7 +112,8 @@ type Log struct {
 	truncations       atomic.Uint32 // incremented before and after readable data is truncated
 	truncating        atomic.Bool   // a truncation is in progress: write no progress note
 	producersSeen     atomic.Bool   // a producer id has been appended, or was known at the start
-	namesChanged      atomic.Bool   // files were removed that a power cut must not bring back
+	nameChanges       atomic.Uint32 // incremented when files are created or removed, and a power cut must not undo that
+	syncedNameChanges atomic.Uint32 // nameChanges at the beginning of a sync of the directory that has succeeded
 	created           atomic.Bool   // the directory is known to be on the disk
 	listed            atomic.Bool   // the log is in the recovery point checkpoint
 	closed            atomic.Bool

@@ -245,6 +245,9 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) 
 	case !r.segment.fits(h.lastOffset):
 		return offsetsError(o.path, h, "the segment begins at", r.segment.baseOffset)
 	case h.lastOffset >= r.limit:
+		if _, err := r.checkFollowing(scan, next); err != nil {
+			return err // the base offset is damaged: the batches of a truncated tail are in order
+		}
 		r.overlapped = true
 		return offsetsError(o.path, h, "the next segment begins at", r.limit)
 	}

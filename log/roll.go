@@ -158,7 +158,7 @@ func (l *Log) newSegmentLocked(cfg *Config, base, nowMs int64) (*segment, error)
 	if err != nil {
 		return nil, err
 	}
-	l.namesChanged.Store(true)
+	l.nameChanges.Add(1)
 	return s, f.Close()
 }
 

@@ -186,7 +186,7 @@ func (l *Log) distrust(offset int64) error {
 	if err := l.leaveJournalLocked(); err != nil {
 		return err
 	}
-	l.namesChanged.Store(true)
+	l.nameChanges.Add(1)
 	gapsBelow, recoveryPoint := l.gapsBelow.Load(), l.recoveryPoint.Load()
 	l.gapsBelow.Store(min(gapsBelow, offset))
 	l.recoveryPoint.Store(min(recoveryPoint, offset))

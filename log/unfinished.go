@@ -128,7 +128,7 @@ func (l *Log) settleTxnsLocked() error {
 		}
 	}
 	l.owesTxns = false
-	l.namesChanged.Store(true)
+	l.nameChanges.Add(1)
 	l.location.Load().dir.noteWritten()
 	return nil
 }
