@@ -165,8 +165,11 @@ func (r *dirLoad) prepare() error {
 			r.manager.opts.Logger.Warn("What was noted of the progress cannot be read and is ignored", "dir", d.path, "err", err)
 		}
 	}
-	if others {
+	if others && len(r.notes) > 0 {
 		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
+		if err := d.progress.forgetAll(); err != nil {
+			return err
+		}
 	}
 	r.gapsBelow = takeGaps(r.recoveryPoints)
 	d.recoveryPointsChanged.Store(r.gapsBelow == nil)

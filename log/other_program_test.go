@@ -11,7 +11,7 @@ import (
 // After a kill another program can go on with the logs, as Apache Kafka does when somebody goes back to it. It leaves our own
 // files alone. What they say of the logs is out of date then.
 func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
-	for _, tt := range []struct{ clean, broken bool }{{}, {clean: true}, {broken: true}} {
+	for _, tt := range []struct{ clean, broken, checkpoint bool }{{}, {clean: true}, {broken: true}, {checkpoint: true}} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			clean := tt.clean
 			dir := t.TempDir()
@@ -57,6 +57,9 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 				t.Fatal(err)
 			}
 			appendIn(l, 5, 18) // the journal has batches that would follow
+			if tt.checkpoint {
+				appendIn(l, 5, 5) // the segment is longer than the old note says
+			}
 			want, end := epochsOf(l), l.LogEndOffset()
 			recoveryPoint := int64(0)
 			if clean {
@@ -77,6 +80,11 @@ func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 			}
 			if clean {
 				m, _ = open("boot-1")
+				kill(m)
+			}
+			if tt.checkpoint { // a kill after the first checkpoint and before the first progress note
+				m, _ = open("boot-1")
+				m.RunCheckpoint()
 				kill(m)
 			}
 			if tt.broken { // a log that cannot be loaded keeps the journal from being emptied

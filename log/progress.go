@@ -352,6 +352,15 @@ func (p *progressFile) forget(l *Log) error {
 	return err
 }
 
+// forgetAll drops the notes of an earlier process. It removes the file if an empty one cannot be written. It is called
+// before the logs are loaded, and leaves the file closed, so that the first note still begins a new one.
+func (p *progressFile) forgetAll() error {
+	p.mu.Lock()
+	err := p.rewriteLocked(nil)
+	p.mu.Unlock()
+	return p.close(err != nil)
+}
+
 func (p *progressFile) removeLocked() error {
 	if p.file != nil {
 		p.file.Close()
