@@ -15,8 +15,8 @@ func Markdown() []byte {
 		intro string
 	}{
 		{ScopeBroker, "Broker keys", "Set in `server.properties` or by `--override`. Those whose column \"change\" is not read-only can be altered while the broker runs: `cluster-wide` for one broker or for all, `per-broker` for one broker."},
-		{ScopeTopic, "Topic keys", "Set when a topic is created, or altered at any time. What a topic does not set it takes from the broker key under \"broker key\", the first that is set."},
-		{ScopeGroup, "Group keys", "Altered for one group at a time. What a group does not set it takes from the broker key `group.` and its name."},
+		{ScopeTopic, "Topic keys", "Set when a topic is created, or altered at any time. A key that a topic does not set has the value of the first key under \"broker key\" that is set."},
+		{ScopeGroup, "Group keys", "Altered for one group at a time. A key that a group does not set has the value of the broker key with the same name and the prefix `group.`."},
 		{ScopeClientMetrics, "Client metrics keys", "Altered for one subscription at a time (KIP-714)."},
 	} {
 		fmt.Fprintf(&b, "## %s\n\n%s\n", scope.title, scope.intro)
@@ -31,10 +31,10 @@ const markdownHead = `# Configuration
 
 Keys, types, defaults and ranges are Apache Kafka 3.9's, with those that 4.0 to 4.4 added; a file written for
 Kafka 0.8.2 to 4.x is read as it is. Our own keys begin with ` + "`barnabas.`" + `. A key that is in no
-table is reported with its line and the key it may have meant. A value that is not valid stops the start
+table is reported with its line and the most similar known key. A value that is not valid stops the start
 before any port opens.
 
-Values count in this order: dynamic for this broker, dynamic for all brokers, command line, environment
+The order of precedence is: dynamic for this broker, dynamic for all brokers, command line, environment
 (in containers), file, default. ` + "`listener.name.<listener>.<key>`" + `, with the listener's name in lower case,
 sets a ` + "`ssl.*`, `sasl.*`" + ` or connection limit key for one listener.
 
@@ -44,8 +44,8 @@ The column "here" says what Barnabas does with a key:
 |---|---|
 | yes | takes effect |
 | not yet | accepted and shown; will take effect in a later release |
-| no effect | accepted and shown; speaks of something that only Apache's broker has |
-| refused | the value that would mislead stops the start; the sentence says which |
+| no effect | accepted and shown; it configures something that only Apache's broker has |
+| refused | a value that Barnabas cannot honor stops the start; the description says which |
 | removed | not a key of Kafka any more; accepted with a warning |
 
 `
