@@ -76,7 +76,7 @@ func TestImageServesAndKeepsItsData(t *testing.T) {
 			content, _ := os.ReadFile(log.Name())
 			t.Errorf("the container ended with %v\n%s", err, content)
 		}
-		if content, err := os.ReadFile(log.Name()); err != nil || !strings.Contains(string(content), "Keeping to the memory limit of the control group bytes=134217728 ") {
+		if content, err := os.ReadFile(log.Name()); err != nil || !strings.Contains(string(content), "Applying the memory limit of the cgroup bytes=134217728 ") {
 			t.Errorf("the memory limit is not respected: %v\n%s", err, content)
 		}
 	}

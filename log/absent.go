@@ -44,7 +44,7 @@ func (m *Manager) NoteAbsentDirs(ids []protocol.UUID) {
 func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 	for _, d := range m.dirs {
 		if err := d.err(); err != nil {
-			return fmt.Errorf("the log of %v is in no directory in use, it may be in one that is offline: %w", tp, err)
+			return fmt.Errorf("the log of %v is not in any online data directory; it may be in an offline one: %w", tp, err)
 		}
 	}
 	m.mu.Lock()
@@ -53,7 +53,7 @@ func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 		return broken
 	}
 	if len(m.absentDirs) > 0 {
-		return protocol.Errorf(protocol.ErrKafkaStorageError, "the log of %v is in no data directory, and %d that this broker had (directory.id %v) is missing: "+
+		return protocol.Errorf(protocol.ErrKafkaStorageError, "the log of %v is not in any data directory, and %d of this broker's data directories (directory.id %v) cannot be found: "+
 			"mount its disk, or name it in log.dirs again; if its data is lost, delete the topic", tp, len(m.absentDirs), m.absentDirs)
 	}
 	if absent := m.absent[tp]; absent != nil {

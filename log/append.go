@@ -222,7 +222,7 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 			break
 		}
 		if err == nil && h.epoch > leaderEpoch && leaderEpoch != noLeaderEpoch {
-			l.manager.opts.Logger.Warn("Leader sent a batch of a later epoch, the rest is left out",
+			l.manager.opts.Logger.Warn("Leader sent a batch of a later epoch, ignoring the rest of the fetched records",
 				"partition", l.partition, "leaderEpoch", leaderEpoch, "batchEpoch", h.epoch, "offset", h.baseOffset)
 			break
 		}

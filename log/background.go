@@ -299,7 +299,7 @@ func (m *Manager) RunDeletions() {
 		if d.renamed.Swap(false) {
 			if err := m.opts.FS.SyncDir(d.path); err != nil {
 				d.renamed.Store(true)
-				d.fail("sync the names of deleted logs", err)
+				d.fail("sync the directory after renaming deleted logs", err)
 				continue
 			}
 		}

@@ -276,7 +276,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		}
 		if l.checkpointInvalid {
 			if !log.Config().Delete {
-				c.opts.Logger.Warn("Cleaner checkpoint is not an offset of the log, compaction starts over", "partition", tp, "offset", checkpoint)
+				c.opts.Logger.Warn("Cleaner checkpoint is outside the log's offset range, compaction starts over", "partition", tp, "offset", checkpoint)
 			}
 			errs = append(errs, c.setCheckpoint(log.DataDir(), tp, l.firstDirtyOffset))
 		}

@@ -130,7 +130,7 @@ func (d *dataDir) warn(op string, err error) {
 	if last := d.warnedMs.Load(); last != 0 && now-last < 60_000 || !d.warnedMs.CompareAndSwap(last, now) {
 		return
 	}
-	d.manager.opts.Logger.Warn("Something failed in a data directory and will be tried again", "dir", d.path, "operation", op, "err", err)
+	d.manager.opts.Logger.Warn("An operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)
 }
 
 // markDirty queues the log so that the next [Manager.RunProgress] records how far it has been written.

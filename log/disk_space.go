@@ -21,7 +21,7 @@ func (e *DiskFullError) Error() string {
 	if e.Err != nil {
 		return fmt.Sprintf("data directory %s is full, records are refused until a write succeeds: %v", e.Dir, e.Err)
 	}
-	return fmt.Sprintf("data directory %s is full, records are refused while less than %d MiB are free: %d MiB are", e.Dir, e.Needed>>20, e.Usable>>20)
+	return fmt.Sprintf("data directory %s is full, records are refused while less than %d MiB are free (free now: %d MiB)", e.Dir, e.Needed>>20, e.Usable>>20)
 }
 
 // Unwrap returns KAFKA_STORAGE_ERROR.
@@ -62,7 +62,7 @@ func (d *dataDir) noteFull(err error) {
 	_, usable := d.usage()
 	r := &DiskFullError{Dir: d.path, Usable: usable, Err: err}
 	if before := d.space.refusal.Swap(r); before == nil {
-		d.manager.opts.Logger.Error("Data directory is full, records are refused until there is room", "dir", d.path, "usable", usable, "err", err)
+		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", "dir", d.path, "usable", usable, "err", err)
 	}
 }
 
@@ -89,12 +89,12 @@ func (d *dataDir) updateSpace(before *DiskFullError) {
 	}
 	if total <= 0 || usable >= needed {
 		if before != nil && d.space.refusal.CompareAndSwap(before, nil) {
-			d.manager.opts.Logger.Info("Data directory has room again, records are taken", "dir", d.path, "usable", usable)
+			d.manager.opts.Logger.Info("Data directory has free space again, records are accepted", "dir", d.path, "usable", usable)
 		}
 		return
 	}
 	if d.space.refusal.CompareAndSwap(before, &DiskFullError{Dir: d.path, Usable: usable, Needed: needed}) && before == nil {
-		d.manager.opts.Logger.Error("Data directory is full, records are refused until there is room", "dir", d.path, "usable", usable, "needed", needed)
+		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", "dir", d.path, "usable", usable, "needed", needed)
 	}
 }
 

@@ -15,7 +15,7 @@ var ErrClosed = fmt.Errorf("%w: the log is closed", protocol.ErrKafkaStorageErro
 
 // ErrTruncated says that records were truncated before they were synced, as happens when another replica becomes
 // leader. A client gets NOT_LEADER_OR_FOLLOWER.
-var ErrTruncated = fmt.Errorf("%w: the records have been cut off", protocol.ErrNotLeaderOrFollower)
+var ErrTruncated = fmt.Errorf("%w: the records have been truncated", protocol.ErrNotLeaderOrFollower)
 
 // ErrUnknownLog says that there is no such log here.
 var ErrUnknownLog = errors.New("no such log")
@@ -117,7 +117,7 @@ func (e *syncError) Unwrap() error { return e.err }
 // differ.
 type unfinishedError struct{ err error }
 
-func (e *unfinishedError) Error() string { return "given up half done: " + e.err.Error() }
+func (e *unfinishedError) Error() string { return "operation abandoned partway: " + e.err.Error() }
 
 // Unwrap returns the last try's error.
 func (e *unfinishedError) Unwrap() error { return e.err }

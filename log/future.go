@@ -161,7 +161,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 		return nil, ErrUnknownLog
 	}
 	if current.TopicID() != future.TopicID() {
-		return nil, fmt.Errorf("swap the logs of %v: the future one is of topic id %v, the current one of %v", tp, future.TopicID(), current.TopicID())
+		return nil, fmt.Errorf("swap the logs of %v: the future log has topic id %v, the current log has %v", tp, future.TopicID(), current.TopicID())
 	}
 	from, to := current.location.Load().dir, future.location.Load().dir
 	current.succeedBy(future)
@@ -173,10 +173,10 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	}()
 	// From here on, the current log is neither appended to nor truncated.
 	if current.LogEndOffset() != future.LogEndOffset() {
-		return nil, fmt.Errorf("swap the logs of %v: the future one ends at %d, the current one at %d", tp, future.LogEndOffset(), current.LogEndOffset())
+		return nil, fmt.Errorf("swap the logs of %v: the future log ends at %d, the current log at %d", tp, future.LogEndOffset(), current.LogEndOffset())
 	}
 	if offset := future.divergesAt(current); offset < future.LogEndOffset() {
-		return nil, fmt.Errorf("swap the logs of %v: the future one has other records from offset %d on", tp, offset)
+		return nil, fmt.Errorf("swap the logs of %v: the future log has different records from offset %d on", tp, offset)
 	}
 	// Records that were acknowledged as durable must be durable after the swap too.
 	if future.IsLessDurableThan(current) {

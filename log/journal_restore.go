@@ -74,7 +74,7 @@ func (r *logLoad) restore(s *segment, next, limit int64) (restored bool, err err
 		for b := record.batches; len(b) > 0; {
 			h, err := parseBatchHeader(b, 0)
 			if err != nil || h.size > int64(len(b)) {
-				return restored, fmt.Errorf("the journal has a batch that is not sound: %w", errors.Join(err, io.ErrUnexpectedEOF))
+				return restored, fmt.Errorf("the journal has an invalid batch: %w", errors.Join(err, io.ErrUnexpectedEOF))
 			}
 			batch := b[:h.size]
 			b = b[h.size:]

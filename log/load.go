@@ -257,7 +257,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 		}
 		s := bySegment[base]
 		if s == nil {
-			l.manager.opts.Logger.Warn("Found an orphaned index file, with no log file, and remove it", "partition", l.partition, "file", f.Name())
+			l.manager.opts.Logger.Warn("Found an orphaned index file, with no log file, removing it", "partition", l.partition, "file", f.Name())
 			if err := r.removeLeftover(f.Name()); err != nil {
 				return err
 			}
@@ -330,7 +330,7 @@ func (r *logLoad) finish(end int64) error {
 		had = max(had, r.note.logEndOffset)
 	}
 	if end < had {
-		l.manager.opts.Logger.Warn("The log ends earlier than it is known to have ended: records are missing",
+		l.manager.opts.Logger.Warn("The log ends before its last known end offset: records are missing",
 			"partition", l.partition, "dir", r.dir, "logEndOffset", end, "was", had)
 	}
 	start := max(r.logStart, r.segments[0].baseOffset)

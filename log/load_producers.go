@@ -27,7 +27,7 @@ func (r *logLoad) checkTxnIndexes() error {
 		}
 		err := x.SanityCheck(s.baseOffset)
 		if errors.Is(err, ErrCorruptTxnIndex) {
-			r.log.manager.opts.Logger.Warn("Transaction index is damaged and is made anew", "partition", r.log.partition, "err", err)
+			r.log.manager.opts.Logger.Warn("Transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
 			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isFull(err) {
@@ -150,7 +150,7 @@ func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 	l, below := r.log, r.snapshotsBelow(end)
 	err := l.reloadProducersBelowLocked(p, end, min(below, r.txnsFrom+1))
 	if errors.As(err, new(*CorruptBatchError)) && r.txnsFrom+1 < below {
-		l.manager.opts.Logger.Warn("Aborted transactions cannot be looked for behind a corrupt batch", "partition", l.partition, "err", err)
+		l.manager.opts.Logger.Warn("Cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
 		err = l.reloadProducersBelowLocked(p, end, below)
 	}
 	return err

@@ -160,7 +160,7 @@ func (r *logLoad) lostPages(s *segment) bool {
 		return false
 	}
 	if err := f.WritebackError(); err != nil {
-		r.log.manager.opts.Logger.Warn("The system could not write a segment to the disk, its log is checked and written again",
+		r.log.manager.opts.Logger.Warn("The operating system could not write a segment to the disk, checking and rewriting the log",
 			"partition", r.log.partition, "file", o.path, "err", err)
 		r.failed, r.note = true, nil
 		// The kernel reports the error only once. Record it in the progress file, so that the next startup still knows

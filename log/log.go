@@ -309,7 +309,7 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	}
 	message := "Partition is offline, it is not served until it is repaired and the broker restarted"
 	if failure.Temporary {
-		message = "Partition is offline until there is room, or descriptors, to finish what has been begun"
+		message = "Partition is offline until there is enough disk space, or enough file descriptors, to finish an interrupted operation"
 	}
 	l.manager.opts.Logger.Error(message, "partition", l.partition, "dir", l.Dir(), "operation", failure.Op, "err", failure.Err)
 	return failure

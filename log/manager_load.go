@@ -162,7 +162,7 @@ func (r *dirLoad) prepare() error {
 		if r.notes, r.failed, err = d.progress.read(); isDiskError(err) {
 			return err
 		} else if err != nil {
-			r.manager.opts.Logger.Warn("What was noted of the progress cannot be read and is ignored", "dir", d.path, "err", err)
+			r.manager.opts.Logger.Warn("Progress file cannot be read and is ignored", "dir", d.path, "err", err)
 		}
 	}
 	if others && len(r.notes) > 0 {
@@ -214,7 +214,7 @@ func (r *dirLoad) loadOne(name string) {
 	switch {
 	case !ok || tp.Topic == "__cluster_metadata":
 		if !ok {
-			m.opts.Logger.Warn("Directory is not named as a partition's and is ignored", "dir", d.path, "name", name)
+			m.opts.Logger.Warn("Directory is not named like a partition directory and is ignored", "dir", d.path, "name", name)
 		}
 		return
 	case suffix == straySuffix:

@@ -133,7 +133,7 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 			continue
 		}
 		name := filepath.Join(l.DataDir(), suffixedName(l.partition, straySuffix))
-		m.opts.Logger.Warn("There are files where a new log is to be made, they are set aside", "partition", l.partition, "dir", l.Dir(), "renamedTo", name)
+		m.opts.Logger.Warn("Found existing files in the place of a new log, setting them aside", "partition", l.partition, "dir", l.Dir(), "renamedTo", name)
 		if err := m.opts.FS.Rename(l.Dir(), name); err != nil {
 			return err
 		}
@@ -158,7 +158,7 @@ func (m *Manager) Delete(tp protocol.TopicPartition) error {
 	m.mu.Unlock()
 	if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
 		// The future log's data directory may have failed. Delete the current log anyway.
-		m.opts.Logger.Error("Cannot delete a log that was to replace a deleted one", "partition", tp, "err", err)
+		m.opts.Logger.Error("Cannot delete the future log of a deleted partition", "partition", tp, "err", err)
 	}
 	if l == nil {
 		for _, d := range m.live() {

@@ -102,7 +102,7 @@ type owner struct {
 // check returns an error if a directory belongs to another broker, or is a copy of a directory checked earlier.
 func (o *owner) check(dir string, p MetaProperties) error {
 	if p.ClusterID == "" && p.NodeID < 0 {
-		return fmt.Errorf("%s does not say whose directory it is in: there is neither cluster.id nor broker.id or node.id in it",
+		return fmt.Errorf("%s does not identify the owner of its directory: it has no cluster.id, broker.id or node.id",
 			filepath.Join(dir, MetaPropertiesName))
 	}
 	if o.clusterID == "" {
@@ -112,10 +112,10 @@ func (o *owner) check(dir string, p MetaProperties) error {
 		o.nodeID = p.NodeID
 	}
 	if p.ClusterID != "" && p.ClusterID != o.clusterID {
-		return fmt.Errorf("data directory %s belongs to cluster %s by its meta.properties, not to %s", dir, p.ClusterID, o.clusterID)
+		return fmt.Errorf("data directory %s belongs to cluster %s according to its meta.properties, not to %s", dir, p.ClusterID, o.clusterID)
 	}
 	if p.NodeID >= 0 && p.NodeID != o.nodeID {
-		return fmt.Errorf("data directory %s belongs to broker %d by its meta.properties, not to %d", dir, p.NodeID, o.nodeID)
+		return fmt.Errorf("data directory %s belongs to broker %d according to its meta.properties, not to %d", dir, p.NodeID, o.nodeID)
 	}
 	if other, ok := o.directories[p.DirectoryID]; ok && !p.DirectoryID.IsZero() {
 		return fmt.Errorf("data directories %s and %s have the same directory.id: one is a copy of the other", other, dir)

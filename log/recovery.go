@@ -204,7 +204,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			if end == from && from > 0 {
 				return 0, 0, fmt.Errorf("%w: %w", errUnsoundIndex, err)
 			}
-			l.manager.opts.Logger.Warn("Found invalid messages in log segment, cutting them off",
+			l.manager.opts.Logger.Warn("Found invalid messages in log segment, truncating them",
 				"partition", l.partition, "file", o.path, "pos", end, "size", size, "err", corrupt.Err)
 			return end, nextOffset, nil
 		}
@@ -324,7 +324,7 @@ func (l *Log) epochsInBatches(segments segmentList) (*LeaderEpochCache, error) {
 	for _, s := range segments {
 		var corrupt *CorruptBatchError
 		if err := l.epochsInSegment(s, epochs); errors.As(err, &corrupt) {
-			l.manager.opts.Logger.Warn("Found a corrupt segment, leader epochs that begin behind are not known", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
+			l.manager.opts.Logger.Warn("Found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
 		} else if err != nil {
 			return nil, err
 		}

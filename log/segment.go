@@ -224,7 +224,7 @@ func (o *openSegment) walkFrom(scan *batchScanner, offset, end int64) error {
 		return err
 	}
 	if !o.doubted.Swap(true) {
-		o.log.manager.opts.Logger.Warn("Offset index is wrong and is passed over", "partition", o.log.partition,
+		o.log.manager.opts.Logger.Warn("Offset index is invalid and is ignored", "partition", o.log.partition,
 			"file", o.segment.path(o.log.Dir(), indexSuffix), "offset", offset, "entry", e.value)
 	}
 	scan.reset(o.file.f, o.path, 0, end)

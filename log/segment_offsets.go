@@ -13,7 +13,7 @@ import (
 // that upTo names are replaced by one entry with the limit.
 func (l *Log) SegmentOffsetsBefore(timestamp int64, maxCount int, upTo UpTo) ([]int64, error) {
 	if maxCount < 0 {
-		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "%d offsets cannot be answered", maxCount)
+		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "invalid maximum number of offsets: %d", maxCount)
 	}
 	segments, end, activeSize := l.end()
 	start := l.logStartOffset.Load()

@@ -153,7 +153,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		if err == nil && confirmed && largest <= e.key {
 			return e.key, s.baseOffset + int64(e.value), nil
 		}
-		l.manager.opts.Logger.Warn("Time index is wrong, the timestamps of its segment are read", "partition", l.partition, "baseOffset", s.baseOffset)
+		l.manager.opts.Logger.Warn("Time index is invalid, reading the timestamps from the segment", "partition", l.partition, "baseOffset", s.baseOffset)
 	}
 	largest, offset, err = o.largestTimestampFrom(0)
 	var corrupt *CorruptBatchError

@@ -38,7 +38,7 @@ func (c *cluster) advance(d time.Duration) (err error) {
 	defer c.changing.Unlock()
 	moved := c.clock.Load()
 	if d < 0 || d > maxAhead-time.Until(moved.Now()) {
-		return errors.New("the clock moves only forward, by 100 years at most")
+		return errors.New("the clock can only move forward, by at most 100 years")
 	}
 	settle := func() {
 		if err == nil {

@@ -71,7 +71,7 @@ func (c *cluster) open(dir string, count int, options []string) (err error) {
 	if i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "brokers=") }); i >= 0 && count == 0 {
 		n, err := strconv.Atoi(strings.TrimPrefix(options[i], "brokers="))
 		if err != nil || n < 1 || n > maxBrokers {
-			return fmt.Errorf("%s: the number of brokers is 1 to %d", options[i], maxBrokers)
+			return fmt.Errorf("%s: the number of brokers must be 1 to %d", options[i], maxBrokers)
 		}
 		if options = slices.Delete(slices.Clone(options), i, i+1); n > 1 {
 			count = n

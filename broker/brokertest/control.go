@@ -55,7 +55,7 @@ func (b *Broker) Control() http.Handler {
 	mux.HandleFunc("GET /clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, now()) })
 	mux.Handle("POST /clock", post(http.StatusOK, func(_ context.Context, a advanceJSON) (any, error) {
 		if a.AdvanceMs == nil || *a.AdvanceMs < 0 || *a.AdvanceMs > maxAhead.Milliseconds() {
-			return nil, fmt.Errorf("advanceMs is needed, between 0 and %d", maxAhead.Milliseconds())
+			return nil, fmt.Errorf("advanceMs is required and must be between 0 and %d", maxAhead.Milliseconds())
 		}
 		err := b.advance(time.Duration(*a.AdvanceMs) * time.Millisecond)
 		return now(), err
@@ -75,7 +75,7 @@ func (b *Broker) Control() http.Handler {
 	b.recorder.on.Store(true)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isLoopback(r.Host) || r.Header.Get("Origin") != "" {
-			http.Error(w, "only programs on this machine may use the control API, by an address of loopback", http.StatusForbidden)
+			http.Error(w, "only programs on this machine may use the control API, through a loopback address", http.StatusForbidden)
 			return
 		}
 		mux.ServeHTTP(w, r)

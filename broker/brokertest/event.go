@@ -101,7 +101,7 @@ func (c *cluster) cause(ctx context.Context, e Event) (broker int32, err error) 
 		case field == kind.needs && !isSet:
 			return noBroker, fmt.Errorf("%s needs %s", e.Kind, field)
 		case field != kind.needs && isSet && !slices.Contains(strings.Fields(kind.takes), field):
-			return noBroker, fmt.Errorf("%s has no %s", e.Kind, field)
+			return noBroker, fmt.Errorf("%s does not take the field %s", e.Kind, field)
 		}
 	}
 	c.changing.Lock()
@@ -153,7 +153,7 @@ func (b *Broker) goDown(ctx context.Context) error {
 	case b.stopped.Load():
 		return errStopped
 	case len(b.brokers) > 1 && 2*(len(b.running())-1) <= len(b.brokers):
-		return errors.New("more than half of the brokers have to stay, or the cluster has no controller")
+		return errors.New("more than half of the brokers must keep running, or the cluster has no controller")
 	}
 	if err := b.halt(); err != nil {
 		return err

@@ -33,7 +33,7 @@ func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to
 	case to == 0:
 		to = candidates[0]
 	case !slices.Contains(candidates, to):
-		return noBroker, fmt.Errorf("broker %d cannot become the leader of %v: it is %d, and the other in-sync replicas are %v", to, tp, p.Leader, candidates)
+		return noBroker, fmt.Errorf("broker %d cannot become the leader of %v: the leader is %d, and the other in-sync replicas are %v", to, tp, p.Leader, candidates)
 	}
 	return to, c.elect(ctx, map[protocol.TopicPartition]int32{tp: to})
 }

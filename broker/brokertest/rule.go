@@ -87,16 +87,16 @@ func (r *Rule) UnmarshalJSON(b []byte) error {
 	// "always".
 	if read.Count != nil {
 		if r.Count = *read.Count; r.Count == 0 {
-			return errors.New("count is at least 1; a rule without it has no limit")
+			return errors.New("count must be at least 1; omit it for no limit")
 		}
 	}
 	if read.Probability != nil {
 		if r.Probability = *read.Probability; r.Probability == 0 {
-			return errors.New("probability is more than 0; a rule without it applies always")
+			return errors.New("probability must be greater than 0; omit it to apply the rule always")
 		}
 	}
 	if min(read.DelayMs, read.SlowMs) < 0 || max(read.DelayMs, read.SlowMs) > maxDelay.Milliseconds() {
-		return fmt.Errorf("delayMs and slowMs are between 0 and %d", maxDelay.Milliseconds())
+		return fmt.Errorf("delayMs and slowMs must be between 0 and %d", maxDelay.Milliseconds())
 	}
 	r.Delay, r.Slow = time.Duration(read.DelayMs)*time.Millisecond, time.Duration(read.SlowMs)*time.Millisecond
 	return nil
@@ -128,13 +128,13 @@ func newRule(r Rule) (*activeRule, error) {
 	}
 	switch {
 	case actions > 1:
-		return nil, errors.New("a rule has one of error, cut, noAnswer, halfAnswer and slowMs")
+		return nil, errors.New("a rule may have only one of error, cut, noAnswer, halfAnswer and slowMs")
 	case actions == 0 && r.Delay == 0:
 		return nil, errors.New("a rule needs one of error, cut, noAnswer, halfAnswer, slowMs and delayMs")
 	case r.Count < 0 || r.Delay < 0 || r.Slow < 0 || r.Broker < 0 || r.Probability < 0 || r.Probability > 1:
-		return nil, errors.New("the numbers of a rule are not negative, and probability is between 0 and 1")
+		return nil, errors.New("the numbers of a rule must not be negative, and probability must be between 0 and 1")
 	case r.Partition != nil && (r.Topic == "" || *r.Partition < 0):
-		return nil, errors.New("partition needs a topic, and is not negative")
+		return nil, errors.New("partition needs a topic, and must not be negative")
 	case r.Principal != "" && !strings.Contains(r.Principal, ":"):
 		return nil, fmt.Errorf("principal %q has no type; it is written as User:alice", r.Principal)
 	}
@@ -155,7 +155,7 @@ func newRule(r Rule) (*activeRule, error) {
 			}
 		}
 		if a.code == protocol.None {
-			return nil, errors.New("NONE is not an error: a client would take the request for done")
+			return nil, errors.New("NONE is not an error: a client would treat the request as successful")
 		}
 		if noErrorResponse[a.key] {
 			return nil, fmt.Errorf("a rule cannot answer %s with an error; it can cut the connection", r.API)

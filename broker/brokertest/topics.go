@@ -62,7 +62,7 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 func bytesOf(name string, value json.RawMessage, binary []byte) ([]byte, error) {
 	switch {
 	case value != nil && binary != nil:
-		return nil, fmt.Errorf("a record has either %[1]s or %[1]sBase64", name)
+		return nil, fmt.Errorf("a record may have %[1]s or %[1]sBase64, not both", name)
 	case value == nil || string(value) == "null":
 		return binary, nil
 	case value[0] == '"':
@@ -126,7 +126,7 @@ func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
 // records returns the records to produce, for a topic with the given number of partitions.
 func (t Topic) records(partitions int32, now time.Time) ([]*kgo.Record, error) {
 	if t.Partitions < 0 || t.Replicas < 0 {
-		return nil, errors.New("partitions and replicas are not negative")
+		return nil, errors.New("partitions and replicas must not be negative")
 	}
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(t.Name)
 	var records []*kgo.Record
@@ -141,7 +141,7 @@ func (t Topic) records(partitions int32, now time.Time) ([]*kgo.Record, error) {
 			record.Partition = int32(byKey.Partition(record, int(partitions)))
 		}
 		if record.Partition < 0 || record.Partition >= partitions {
-			return nil, fmt.Errorf("record %d is for partition %d of %d", i, record.Partition, partitions)
+			return nil, fmt.Errorf("record %d is for partition %d, but the topic has %d partitions", i, record.Partition, partitions)
 		}
 		records = append(records, record)
 	}

@@ -39,7 +39,7 @@ func (c *Condition) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	if read.TimeoutMs < 0 || read.TimeoutMs > maxDelay.Milliseconds() {
-		return fmt.Errorf("timeoutMs is between 0 and %d", maxDelay.Milliseconds())
+		return fmt.Errorf("timeoutMs must be between 0 and %d", maxDelay.Milliseconds())
 	}
 	*c = Condition(read.plain)
 	c.Timeout = time.Duration(read.TimeoutMs) * time.Millisecond
@@ -49,7 +49,7 @@ func (c *Condition) UnmarshalJSON(b []byte) error {
 func (c Condition) check() error {
 	switch {
 	case c.Records < 0 || c.Members < 0 || c.Lag != nil && *c.Lag < 0 || c.Timeout < 0:
-		return errors.New("the numbers of a condition are not negative")
+		return errors.New("the numbers of a condition must not be negative")
 	case c.Records > 0 && c.Topic == "":
 		return errors.New("records needs a topic")
 	case (c.Members > 0 || c.Lag != nil) && c.Group == "":
@@ -180,7 +180,7 @@ func (c Condition) missing(ctx context.Context, admin *kadm.Client) (string, err
 	case !committed:
 		return fmt.Sprintf("group %s has committed no offsets", c.Group), nil
 	case left > *c.Lag:
-		return fmt.Sprintf("%d records are left to group %s", left, c.Group), nil
+		return fmt.Sprintf("the lag is %d records for group %s", left, c.Group), nil
 	}
 	return "", nil
 }

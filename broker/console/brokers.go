@@ -125,7 +125,7 @@ func certificateTroubles(all []certificate) []trouble {
 	for _, c := range all {
 		if c.Soon() && c.Role != "trusted" {
 			return []trouble{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
-				"Put a new one in its file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
+				"Replace the certificate file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (v *visit) deleteACL() error {
 		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
 	// The request is a filter, so a wildcard value would delete more ACLs than the page shows.
 	if b.ResourceType <= acl.AnyResource || b.PatternType < acl.Literal || b.Operation <= acl.AnyOperation || b.Permission <= acl.AnyPermission {
-		return inputError("the address names no ACL")
+		return inputError("the URL does not specify an ACL")
 	}
 	verb := "must not"
 	if b.Permission == acl.Allow {
@@ -69,7 +69,7 @@ func userChange(title, action string) *change {
 }
 
 // passwordField never has a value, because a password must not appear on any page or in any command line.
-var passwordField = field{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The command asks for it."}
+var passwordField = field{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The equivalent command prompts for the password."}
 
 func (v *visit) newUser() error {
 	c, name, mechanism := userChange("Create a user", "/security/new-user"), v.value("name"), cmp.Or(v.value("mechanism"), auth.MechanismScramSHA512)
@@ -91,7 +91,7 @@ func (v *visit) newUser() error {
 func (v *visit) changePassword() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChange("Change the password", "/security/password?"+queryOf("name", name))
-	c.Text = fmt.Sprintf("Clients of %s that are connected stay so; new connections need the new password. Its sessions of the console end.", name)
+	c.Text = fmt.Sprintf("Existing connections of %s stay open; new connections need the new password. The user's console sessions end.", name)
 	c.Fields, c.Command = []field{passwordField}, commandFor("user password", name)
 	c.run = func() error {
 		have, err := v.existingUser(name)
@@ -148,7 +148,7 @@ func (v *visit) setPassword(name string, mechanisms []string) error {
 	for _, mechanism := range mechanisms {
 		number, hash := slices.Index(scramMechanisms, mechanism), sha512.New
 		if number <= 0 {
-			return inputError(fmt.Sprintf("%q is no mechanism of SCRAM", mechanism))
+			return inputError(fmt.Sprintf("%q is not a SCRAM mechanism", mechanism))
 		}
 		if mechanism == auth.MechanismScramSHA256 {
 			hash = sha256.New

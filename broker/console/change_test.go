@@ -144,7 +144,7 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	alice.wants("the same ACL again", 200, "There is no such ACL")
 	for _, any := range [][2]string{{"operation=Write", "operation=Any"}, {"pattern=LITERAL", "pattern=MATCH"}, {"type=Topic", "type=Any"}, {"permission=Allow", "permission=Any"}} {
 		alice.post(strings.Replace(deleteACL, any[0], any[1], 1))
-		alice.wants(any[1], 400, "names no ACL")
+		alice.wants(any[1], 400, "does not specify an ACL")
 	}
 	alice.post("/new-topic", "name", "t")
 	alice.post("/topics/t/delete", "confirm", "other")

@@ -30,13 +30,13 @@ func (v *visit) addPartitions() error {
 		return err
 	}
 	count := v.value("partitions")
-	c.Text = fmt.Sprintf("The topic has %s. With more of them, new records of a key go to another partition than its old ones. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
+	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
 	c.Fields = []field{{Name: "partitions", Label: "Partitions in all", Value: count, Kind: "text", Required: true}}
 	c.Command = commandFor("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {
 		n, err := strconv.ParseInt(count, 10, 32)
 		if err != nil {
-			return inputError(fmt.Sprintf("%q is no number of partitions", count))
+			return inputError(fmt.Sprintf("%q is not a valid number of partitions", count))
 		}
 		req := latest(kmsg.NewPtrCreatePartitionsRequest())
 		req.Topics, req.TimeoutMillis = []kmsg.CreatePartitionsRequestTopic{{Topic: t.name, Count: int32(n)}}, changeTimeoutMs
@@ -105,7 +105,7 @@ func (v *visit) deleteGroup() error {
 // only checks that a response contains exactly one result, and returns that result's error.
 func only[R any](results []R, errorOf func(R) error) error {
 	if len(results) != 1 {
-		return fmt.Errorf("the broker has answered with %d results for one change", len(results))
+		return fmt.Errorf("the broker returned %d results for one change", len(results))
 	}
 	return errorOf(results[0])
 }

@@ -79,7 +79,7 @@ func ask[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, e
 	}
 	if l.err != nil {
 		l.conn = nil
-		return none, fmt.Errorf("broker %d cannot be asked: %w", broker, l.err)
+		return none, fmt.Errorf("cannot query broker %d: %w", broker, l.err)
 	}
 	resp, err := l.conn.Request(c.ctx, req)
 	if err != nil {

@@ -264,7 +264,7 @@ func (v *visit) showGroup(p *groupPage) error {
 
 func (v *visit) groupPage(id string) (*groupPage, error) {
 	if id == "" {
-		return nil, inputError("the address names no group")
+		return nil, inputError("the URL does not specify a group")
 	}
 	all, err := v.positions([]string{id})
 	if err != nil {

@@ -174,8 +174,8 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 	}
 	var b bytes.Buffer
 	if err := h.pages[name].Execute(&b, &p); err != nil {
-		h.options.Logger.Error("a page of the console cannot be made", "page", name, "err", err)
-		http.Error(w, "the page cannot be made; the broker's log says why", http.StatusInternalServerError)
+		h.options.Logger.Error("cannot render a console page", "page", name, "err", err)
+		http.Error(w, "the page cannot be rendered; the broker's log says why", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -267,7 +267,7 @@ func (v *visit) explain(err error) (int, failure) {
 	case errors.As(err, &input):
 		return http.StatusBadRequest, f
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Text = "The brokers did not answer in time. `barnabas cluster status` shows whether they serve."
+		f.Text = "The brokers did not answer in time. `barnabas cluster status` shows whether they are running."
 		return http.StatusGatewayTimeout, f
 	case errors.Is(err, protocol.ErrUnknownTopicOrPartition):
 		f.Text = "There is no such topic or partition."

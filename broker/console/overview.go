@@ -67,7 +67,7 @@ func (v *visit) overview() error {
 			o.Live++
 			continue
 		}
-		o.Troubles = append(o.Troubles, trouble{true, fmt.Sprintf("Broker %d does not serve.", b.ID),
+		o.Troubles = append(o.Troubles, trouble{true, fmt.Sprintf("Broker %d is down.", b.ID),
 			"Its log says why it stopped. Start it again on its machine.", "systemctl start barnabas", "/brokers"})
 	}
 	if err := v.findPartitionTroubles(o); err != nil {
@@ -114,12 +114,12 @@ func (v *visit) findPartitionTroubles(o *overviewPage) error {
 	}
 	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
 	if a.Census.Leaderless.Count > 0 {
-		o.Troubles = append(o.Troubles, trouble{true, tallyText(a.Census.Leaderless, "cannot be read or written: no replica leads"),
+		o.Troubles = append(o.Troubles, trouble{true, tallyText(a.Census.Leaderless, "cannot be read or written: there is no leader"),
 			"Start the brokers that have the replicas.", "barnabas topic describe --unavailable", "/topics?only=trouble"})
 	}
 	if a.Census.Behind.Count > 0 {
 		o.Troubles = append(o.Troubles, trouble{false, tallyText(a.Census.Behind, "cannot afford to lose another replica: some are not in sync"),
-			"This passes by itself when all brokers serve and their disks have room.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
+			"This resolves itself once all brokers are running and their disks have free space.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ func TestLoginAtAProvider(t *testing.T) {
 
 	other := newVisitor()
 	other.get(back)
-	other.wants("the answer in another browser", 400, "begun in another browser")
+	other.wants("the answer in another browser", 400, "started in another browser")
 	stolen, _ := url.Parse(carol.callback())
 	own, _ := url.Parse(other.callback())
 	other.get(own.Path + "?" + url.Values{"state": {own.Query().Get("state")}, "code": {stolen.Query().Get("code")}}.Encode())

@@ -69,7 +69,7 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := ask[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
 	if interbroker.IsTooLarge(err) {
-		return nil, fmt.Errorf("the records from offset %d on were written together and have more than %s, which is too much for this page; %s prints them",
+		return nil, fmt.Errorf("the record batch at offset %d is larger than %s, which is too much for this page; %s prints it",
 			from, sizeText(MaxResponseBytes), commandFor("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
 	}
 	if err != nil {

@@ -107,7 +107,7 @@ func TestRefusalsShowWhatACLsAllow(t *testing.T) {
 
 	alice.get("/security/refusals")
 	alice.wants("the refusals", 200, "topic treasury", "barnabas acl create --allow-principal User:bob --operation Describe --topic orders",
-		"barnabas acl delete --deny-principal User:bob", "No ACL can allow only this", "127.0.0.1")
+		"barnabas acl delete --deny-principal User:bob", "No ACL can allow just this request", "127.0.0.1")
 	if strings.Contains(alice.page, "<b ") || strings.Contains(alice.page, "name=%2A") {
 		t.Errorf("a client's name is a part of the page, or gets an ACL for all:\n%s", alice.page)
 	}
@@ -119,8 +119,8 @@ func TestRefusalsShowWhatACLsAllow(t *testing.T) {
 		"principal=User:bob&name=orders&host=10.0.0.1":                "none: it is for Describe",
 		"principal=User:bob&operation=Describe&name=closed":           "Delete the denial",
 		"principal=User:alice&operation=Alter&type=Cluster":           "is in super.users",
-		"principal=bob&name=orders":                                   "is no principal",
-		"principal=User:bob&operation=Write&type=Group&name=whatever": "No request needs Write",
+		"principal=bob&name=orders":                                   "is not a principal",
+		"principal=User:bob&operation=Write&type=Group&name=whatever": "The operation Write does not apply",
 	} {
 		alice.get("/security/explain?" + question)
 		alice.wants(question, 200, want)

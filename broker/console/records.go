@@ -54,7 +54,7 @@ type reads struct {
 	of  map[auth.Principal]int
 }
 
-var errBusy = inputError("too many pages with records are being read at the moment: load this one again")
+var errBusy = inputError("too many record pages are loading at the moment: reload this page")
 
 func (r *reads) begin(who auth.Principal) (end func(), err error) {
 	r.mu.Lock()
@@ -234,7 +234,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 	case "newest", "oldest":
 	case "offset", "before":
 		if offset, err = strconv.ParseInt(p.At, 10, 64); err != nil || offset < 0 {
-			return nil, inputError(fmt.Sprintf("%q is no offset", p.At))
+			return nil, inputError(fmt.Sprintf("%q is not a valid offset", p.At))
 		}
 	case "time":
 		when, err := parseTime(p.At)
@@ -245,7 +245,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			return nil, err
 		}
 	default:
-		return nil, inputError("records are read from the newest, the oldest, an offset or a time")
+		return nil, inputError("the start position must be the newest record, the oldest record, an offset or a time")
 	}
 	for _, part := range t.partitions {
 		key := protocol.TopicPartition{Topic: p.Topic, Partition: part.Partition}
@@ -255,7 +255,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			continue
 		}
 		if !known || !ended {
-			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: no replica leads it, or its leader does not answer.", part.Partition))
+			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not answer.", part.Partition))
 			continue
 		}
 		s := slice{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}
@@ -282,7 +282,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 		}
 	}
 	if len(all) > partitionsRead {
-		p.Notes = append(p.Notes, fmt.Sprintf("These are records of the first %d partitions that have some. Choose a partition to see others.", partitionsRead))
+		p.Notes = append(p.Notes, fmt.Sprintf("Only the first %d non-empty partitions are shown. Choose a partition to see others.", partitionsRead))
 		all = all[:partitionsRead]
 	}
 	if len(p.Notes) > 5 {
@@ -301,7 +301,7 @@ func parseTime(s string) (time.Time, error) {
 	if d, err := time.ParseDuration(s); err == nil && d < 0 {
 		return time.Now().Add(d), nil
 	}
-	return time.Time{}, inputError(fmt.Sprintf("%q is no time: write 2026-01-31 15:04 (UTC), or -1h", s))
+	return time.Time{}, inputError(fmt.Sprintf("%q is not a valid time: use 2026-01-31 15:04 (UTC), or -1h", s))
 }
 
 // timeArgument converts a time from a form for use on a command line. It adds the zone, because the command would treat a
@@ -466,7 +466,7 @@ func (v *visit) readRecord(f func(partition int32, r *protocol.Record)) error {
 	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(v.r.PathValue("offset"), 10, 64)
 	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
-		return inputError("the address names no record")
+		return inputError("the URL does not specify a record")
 	}
 	end, err := v.h.reads.begin(v.who.Principal)
 	if err != nil {

@@ -42,7 +42,7 @@ func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
 	// user.
 	if strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard {
-		return &remedy{Text: "No ACL can allow only this: in an ACL, * stands for every name."}
+		return &remedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
 	}
 	r, who := &remedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
 	if plain := func(s string) bool { return s == strings.TrimSpace(visible(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
@@ -131,16 +131,16 @@ func (p *explainPage) action() (a acl.Action, err error) {
 	}
 	if p.Host != "" {
 		if a.Host, err = netip.ParseAddr(p.Host); err != nil {
-			return a, inputError(fmt.Sprintf("%q is no IP address", p.Host))
+			return a, inputError(fmt.Sprintf("%q is not an IP address", p.Host))
 		}
 	}
 	switch {
 	case kind == "" || name == "":
-		return a, inputError(fmt.Sprintf("%q is no principal such as User:alice", p.Principal))
+		return a, inputError(fmt.Sprintf("%q is not a principal such as User:alice", p.Principal))
 	case !slices.Contains(formTypes, a.Resource.Type) || a.Resource.Name == "":
-		return a, inputError("the question names no resource")
+		return a, inputError("no resource is specified")
 	case !slices.Contains(a.Resource.Type.Operations(), a.Operation):
-		return a, inputError(fmt.Sprintf("no request needs %s on %s", p.Operation, resourceText(a.Resource)))
+		return a, inputError(fmt.Sprintf("the operation %s does not apply to %s", p.Operation, resourceText(a.Resource)))
 	}
 	return a, nil
 }
@@ -161,7 +161,7 @@ func (v *visit) decide(p *explainPage) error {
 	if own := v.who.Context.ACLs; own != nil && v.who.Sees(acl.Alter, acl.Cluster()) {
 		options = own.Options()
 	} else {
-		p.Note = "This is what the ACLs say. Super users, groups of principals and allow.everyone.if.no.acl.found count here only if you have Alter on the cluster."
+		p.Note = "This is what the ACLs say. Super users, groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."
 	}
 	authorizer := acl.NewStandardAuthorizer(options)
 	authorizer.Swap(acl.NewSnapshot(func(yield func(acl.Binding) bool) {

@@ -94,7 +94,7 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 	case "offset":
 		n, err := strconv.ParseInt(p.Reset.At, 10, 64)
 		if err != nil || n < 0 {
-			return nil, inputError(fmt.Sprintf("%q is no offset", p.Reset.At))
+			return nil, inputError(fmt.Sprintf("%q is not a valid offset", p.Reset.At))
 		}
 		fixed = n
 	case "time":
@@ -104,7 +104,7 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		}
 		at = max(when.UnixMilli(), 0) // negative timestamps have special meanings in ListOffsets
 	default:
-		return nil, inputError("offsets go to the earliest, the latest, an offset or a time")
+		return nil, inputError("the target must be the earliest offset, the latest offset, a given offset or a time")
 	}
 	wanted := map[protocol.TopicPartition]bool{}
 	names := []string{}
@@ -117,10 +117,10 @@ func (v *visit) plan(p *groupPage) ([]move, error) {
 		}
 	}
 	if len(wanted) == 0 {
-		return nil, inputError("the group has no committed offsets there")
+		return nil, inputError("the group has no committed offsets for the selected partitions")
 	}
 	if len(wanted) > maxMoves {
-		return nil, inputError(fmt.Sprintf("these are %d partitions, more than the %d that a form can change: use the command", len(wanted), maxMoves))
+		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(wanted), maxMoves))
 	}
 	topics, err := v.cluster.topics(names)
 	if err == nil {
@@ -174,7 +174,7 @@ func checkLeaders(topics map[string]*topicParts, wanted map[protocol.TopicPartit
 		}
 	}
 	if led < len(wanted) {
-		return inputError(fmt.Sprintf("%s cannot be asked for offsets now, because no replica leads: try again later", plural(len(wanted)-led, "partition")))
+		return inputError(fmt.Sprintf("cannot list the offsets of %s now, because there is no leader: try again later", plural(len(wanted)-led, "partition")))
 	}
 	return nil
 }
@@ -186,12 +186,12 @@ func readPlan(fields []string) (plan []move, err error) {
 	for _, f := range fields {
 		words := strings.Split(f, "/")
 		if len(words) != 3 {
-			return nil, inputError("the plan is damaged: make it anew")
+			return nil, inputError("the plan is damaged: create it again")
 		}
 		partition, err1 := strconv.ParseInt(words[1], 10, 32)
 		to, err2 := strconv.ParseInt(words[2], 10, 64)
 		if err1 != nil || err2 != nil || partition < 0 || to < 0 {
-			return nil, inputError("the plan is damaged: make it anew")
+			return nil, inputError("the plan is damaged: create it again")
 		}
 		plan = append(plan, move{words[0], int32(partition), -1, to})
 	}

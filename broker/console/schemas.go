@@ -29,7 +29,7 @@ type decoder struct {
 	spent   bool // some data was left as it is because of decodeTimeout or maxSchemas
 }
 
-var errSpent = fmt.Errorf("the page has used up its time for schemas, or has more than %d", maxSchemas)
+var errSpent = fmt.Errorf("the page has reached its time limit for decoding, or needs more than %d schemas", maxSchemas)
 
 // decode returns data as JSON. It returns serde.ErrNoSchema if the data names no schema.
 func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error) {

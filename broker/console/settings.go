@@ -33,7 +33,7 @@ type settingRow struct {
 // sources names where the value of a setting comes from.
 var sources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDynamicTopicConfig:         "this topic",
-	kmsg.ConfigSourceDynamicBrokerConfig:        "the broker, while it runs",
+	kmsg.ConfigSourceDynamicBrokerConfig:        "this broker (dynamic)",
 	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "all brokers",
 	kmsg.ConfigSourceStaticBrokerConfig:         "the broker's file",
 	kmsg.ConfigSourceDefaultConfig:              "default",
@@ -78,7 +78,7 @@ func (v *visit) settings(of configured, all bool) (rows []settingRow, err error)
 func assignment(line string) (name string, value *string, err error) {
 	name, text, ok := strings.Cut(line, "=")
 	if !ok {
-		return "", nil, inputError(fmt.Sprintf("write settings as name=value, one a line, not as %s", line))
+		return "", nil, inputError(fmt.Sprintf("write settings as name=value, one per line, not as %s", line))
 	}
 	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
 }
@@ -124,7 +124,7 @@ func (v *visit) brokerSettings() error {
 		}
 		i := slices.IndexFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name })
 		if i < 0 {
-			return inputError("the address names no broker")
+			return inputError("the URL does not specify a broker")
 		}
 		of.name, of.broker, of.own = name, info.Brokers[i].ID, kmsg.ConfigSourceDynamicBrokerConfig
 		c.Title, words = "Settings of broker "+name, []string{"broker", name}
@@ -146,8 +146,8 @@ func (v *visit) brokerSettings() error {
 // serveSettings completes and serves a form that sets some settings and resets others.
 func (v *visit) serveSettings(c *change, of configured, example string, command func(set, reset []string) string) error {
 	c.Fields = []field{
-		{Name: "set", Label: "Set", Value: lines(v.r.PostFormValue("set")), Kind: "lines", Help: "One a line, such as " + example + ". The others stay as they are."},
-		{Name: "reset", Label: "Reset to the default", Value: lines(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one a line."},
+		{Name: "set", Label: "Set", Value: lines(v.r.PostFormValue("set")), Kind: "lines", Help: "One per line, such as " + example + ". The others stay as they are."},
+		{Name: "reset", Label: "Reset to the default", Value: lines(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
 	}
 	set, reset := settingLines(c.Fields[0].Value), entries(c.Fields[1].Value)
 	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
@@ -167,7 +167,7 @@ func (v *visit) serveSettings(c *change, of configured, example string, command 
 
 func (v *visit) alterSettings(of configured, set, reset []string) error {
 	if len(set)+len(reset) == 0 {
-		return inputError("the form names no setting")
+		return inputError("no setting is specified")
 	}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
 	for _, line := range set {

@@ -295,14 +295,14 @@ func (v *visit) createTopic(f *newTopic) error {
 	if f.Partitions != "" {
 		n, err := strconv.ParseInt(f.Partitions, 10, 32)
 		if err != nil || n < 1 {
-			return inputError(fmt.Sprintf("%s is no number of partitions", f.Partitions))
+			return inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
 		}
 		t.NumPartitions = int32(n)
 	}
 	if f.Replicas != "" {
 		n, err := strconv.ParseInt(f.Replicas, 10, 16)
 		if err != nil || n < 1 {
-			return inputError(fmt.Sprintf("%s is no number of replicas", f.Replicas))
+			return inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
 		}
 		t.ReplicationFactor = int16(n)
 	}

@@ -89,7 +89,7 @@ func (v *visit) produce(p *writePage, t *topicParts) (partition int32, offset in
 	}
 	leader := t.partitions[partition].Leader
 	if leader < 0 {
-		return 0, 0, inputError(fmt.Sprintf("no replica leads partition %d", partition))
+		return 0, 0, inputError(fmt.Sprintf("partition %d has no leader", partition))
 	}
 	record := protocol.Record{Timestamp: time.Now().UnixMilli()}
 	if p.Key != "" {
@@ -104,7 +104,7 @@ func (v *visit) produce(p *writePage, t *topicParts) (partition int32, offset in
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok {
-			return 0, 0, inputError(fmt.Sprintf("write headers as name=value, one a line, not as %s", line))
+			return 0, 0, inputError(fmt.Sprintf("write headers as name=value, one per line, not as %s", line))
 		}
 		record.Headers = append(record.Headers, protocol.Header{Key: []byte(name), Value: []byte(value)})
 	}
@@ -147,7 +147,7 @@ func choosePartition(p *writePage, t *topicParts) (int32, error) {
 		}
 	}
 	if len(led) == 0 {
-		return 0, inputError("no replica leads any partition of the topic")
+		return 0, inputError("no partition of the topic has a leader")
 	}
 	return led[rand.IntN(len(led))], nil
 }

@@ -78,7 +78,7 @@ func (s *Server) withoutPassword(r *http.Request, c *connection) (who auth.Princ
 		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
 		if err != nil {
 			s.failed(c, "TLS", err)
-			return who, false, &refusal{http.StatusForbidden, "the certificate stands for no principal", false}
+			return who, false, &refusal{http.StatusForbidden, "the certificate does not map to a principal", false}
 		}
 		return who, true, s.record(c, "TLS", who)
 	}
@@ -148,7 +148,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 			}
 		}
 	} else {
-		s.challenge(w, "this server does not take this kind of Authorization header: log in with "+s.credentials())
+		s.challenge(w, "this server does not accept this kind of Authorization header: log in with "+s.credentials())
 		return auth.Principal{}, false
 	}
 	switch {
@@ -164,13 +164,13 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	return auth.Principal{}, false
 }
 
-var errTooManyGuesses = errors.New("too many wrong logins from this network: the credentials were not checked")
+var errTooManyGuesses = errors.New("too many failed logins from this network: the credentials were not checked")
 
 // tooManyGuesses sets the header that tells a client how long to wait, and returns the same as a sentence.
 func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 	seconds := int(wait/time.Second) + 1
 	w.Header().Set("Retry-After", fmt.Sprint(seconds))
-	return fmt.Sprintf("too many wrong logins: try again in %d seconds", seconds)
+	return fmt.Sprintf("too many failed logins: try again in %d seconds", seconds)
 }
 
 // checkPassword checks a name and a password, and records the login. A password that cannot be checked now is a guess too:

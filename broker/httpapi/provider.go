@@ -79,11 +79,11 @@ func (p *Provider) discover() (*endpoints, error) {
 		return nil, err
 	}
 	if e.Issuer != p.settings.Issuer {
-		return nil, fmt.Errorf("the provider calls itself %.200q, which is not barnabas.console.oidc.issuer", e.Issuer)
+		return nil, fmt.Errorf("the provider reports the issuer %.200q, which differs from barnabas.console.oidc.issuer", e.Issuer)
 	}
 	for _, address := range []string{e.Authorization, e.Token, e.Keys} {
 		if !config.IsProtectedURL(address) {
-			return nil, fmt.Errorf("the provider names the address %.200q, which is not https", address)
+			return nil, fmt.Errorf("the provider lists the endpoint %.200q, which is not https", address)
 		}
 	}
 	return e, nil
@@ -105,7 +105,7 @@ func (p *Provider) ask(r *http.Request, answer any) error {
 		return fmt.Errorf("%s answers with status %d %.40q", r.URL.Redacted(), resp.StatusCode, refused.Error)
 	}
 	if body.Decode(answer) != nil {
-		return fmt.Errorf("%s does not answer with the JSON of OpenID Connect", r.URL.Redacted())
+		return fmt.Errorf("%s did not return valid OpenID Connect JSON", r.URL.Redacted())
 	}
 	return nil
 }
@@ -172,9 +172,9 @@ func (p *Provider) checkIdentity(ctx context.Context, e *endpoints, token, nonce
 	case err != nil || json.Unmarshal(payload, &claims) != nil:
 		return errors.New("its claims cannot be read")
 	case claims.Party != "" && claims.Party != p.settings.ClientID:
-		return errors.New("it was given to another client")
+		return errors.New("it was issued to another client")
 	case !hmac.Equal([]byte(claims.Nonce), []byte(nonce)):
-		return errors.New("its nonce is not that of this login")
+		return errors.New("its nonce does not match this login")
 	}
 	return nil
 }

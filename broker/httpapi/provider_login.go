@@ -119,7 +119,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 	site, q := s.opts.Site, r.URL.Query()
 	a, next, ok := s.attemptOf(q.Get("state"), browser, time.Now())
 	if !ok {
-		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was begun in another browser: log in again")
+		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was started in another browser: log in again")
 		return
 	}
 	if !s.mayGuess(w, r, c, "OIDC", providerGuess) { // rate-limited, because any client can make the broker contact the provider
@@ -146,7 +146,7 @@ func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q 
 	p := s.opts.Site.Provider
 	switch code := q.Get("code"); {
 	case q.Has("iss") && q.Get("iss") != p.settings.Issuer: // RFC 9207
-		return nil, errors.New("the answer is of another issuer")
+		return nil, errors.New("the response comes from another issuer")
 	case code == "" || len(code) > maxCodeBytes:
 		return nil, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
 	}

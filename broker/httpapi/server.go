@@ -207,7 +207,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if isFromOtherSite(r) {
-		Refuse(w, http.StatusForbidden, "pages of other sites may not ask this server")
+		Refuse(w, http.StatusForbidden, "cross-site requests are not allowed")
 		return
 	}
 	c := r.Context().Value(connectionKey{}).(*connection)
@@ -226,7 +226,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var errTooMany = &refusal{http.StatusServiceUnavailable, "too many requests at a time", true}
+var errTooMany = &refusal{http.StatusServiceUnavailable, "too many concurrent requests", true}
 
 // begin counts a request against the limit on requests in progress. It reports false if the limit is reached.
 func (s *Server) begin(c *connection) bool {

@@ -173,11 +173,11 @@ func (s *Server) checkSource(r *http.Request) *refusal {
 		return &refusal{http.StatusMethodNotAllowed, "only GET and POST are served", false}
 	}
 	if r.TLS == nil && !s.isAddressed(r) {
-		return &refusal{http.StatusMisdirectedRequest, "the address names another server: use one of this server's own, or add the name to barnabas.console.hosts", false}
+		return &refusal{http.StatusMisdirectedRequest, "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", false}
 	}
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 	if isFromOtherSite(r) && !isLink {
-		return &refusal{http.StatusForbidden, "pages of other sites may not ask this server", false}
+		return &refusal{http.StatusForbidden, "cross-site requests are not allowed", false}
 	}
 	return nil
 }

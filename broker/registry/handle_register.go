@@ -33,7 +33,7 @@ func (c *call) candidate() (s candidate, err error) {
 	}
 	var text string
 	if json.Unmarshal(fields["schema"], &text) != nil {
-		return s, errorf(codeUnprocessable, "The request has no field \"schema\" with a text")
+		return s, errorf(codeUnprocessable, "The request has no string field \"schema\"")
 	}
 	for name, value := range fields {
 		switch {
@@ -56,7 +56,7 @@ func (c *call) candidate() (s candidate, err error) {
 	s.context, s.kind = contextOf(c.subject), typeAvro
 	if kind := fields["schemaType"]; !isEmpty(kind) {
 		if json.Unmarshal(kind, &s.kind) != nil || !slices.Contains(schemaTypes, s.kind) {
-			return s, errorf(codeInvalidSchema, "Invalid schema type %.100s: this registry has %s", kind, strings.Join(schemaTypes, ", "))
+			return s, errorf(codeInvalidSchema, "Invalid schema type %.100s: this registry supports %s", kind, strings.Join(schemaTypes, ", "))
 		}
 	}
 	if len(text) > document.MaxTextBytes {

@@ -172,7 +172,7 @@ func (h *Handler) public(err error) *Error {
 	}
 	h.failing.mu.Lock()
 	if h.failing.logs.IsDue() {
-		h.logger.Warn("the topic of schemas cannot be used", "err", err)
+		h.logger.Warn("the schemas topic cannot be used", "err", err)
 	}
 	h.failing.mu.Unlock()
 	if errors.Is(err, context.DeadlineExceeded) {

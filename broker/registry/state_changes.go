@@ -69,7 +69,7 @@ func (s *State) checkShare(isOfTopic func(subject string) bool) error {
 		}
 	}
 	if size >= maxShareBytes {
-		return errorf(codeSchemaTooLarge, "The subjects that have the rights of one topic have %d bytes or more; versions can be deleted permanently", maxShareBytes)
+		return errorf(codeSchemaTooLarge, "The subjects that share the ACLs of one topic have %d bytes or more; delete versions permanently to free space", maxShareBytes)
 	}
 	return nil
 }
@@ -79,9 +79,9 @@ func (s *State) checkShare(isOfTopic func(subject string) bool) error {
 func (s *State) checkRoom(size int, hasTopic bool) error {
 	switch {
 	case s.size+size > maxTotalBytes:
-		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; versions can be deleted permanently", maxTotalBytes)
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", maxTotalBytes)
 	case s.size+size > reservedFrom && !hasTopic:
-		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes, and the rest is for topics that exist", reservedFrom)
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", reservedFrom)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (s *State) nextNumber(subject string) int {
 // addVersion returns the records of a version. The id is new, or that of a schema that is equal to the given one.
 func (s *State) addVersion(subject string, number, id int, given candidate) ([]record, error) {
 	if number > math.MaxInt32 {
-		return nil, errorf(codeInvalidVersion, "Subject '%s' has the highest version that there is", subject)
+		return nil, errorf(codeInvalidVersion, "Subject '%s' has reached the highest possible version", subject)
 	}
 	context := contextOf(subject)
 	for _, r := range resolve(context, given.references) {
@@ -164,7 +164,7 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 		most = maxReservedBytes
 	}
 	if size > most {
-		return nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; versions can be deleted permanently", subject, most)
+		return nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; delete versions permanently to free space", subject, most)
 	}
 	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind}
 	size = own

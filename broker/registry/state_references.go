@@ -49,7 +49,7 @@ func (s *State) imports(context string, references []Reference) (list []document
 				return errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
 			}
 			if size += len(v.Schema.Text); size > document.MaxTextBytes || len(seen) > maxImports {
-				return errorf(codeSchemaTooLarge, "The schemas that the references refer to have more than %d bytes, or are more than %d", document.MaxTextBytes, maxImports)
+				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.MaxTextBytes, maxImports)
 			}
 			if err := add(resolve(v.Schema.Context, v.Schema.References)); err != nil {
 				return err

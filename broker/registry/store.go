@@ -158,7 +158,7 @@ func isFinal(err error) bool {
 
 // errBehind means that the topic ends before the offset that was read last. Either a new leader does not know yet how
 // much is replicated, or records are lost.
-var errBehind = errors.New("the leader has less than has been read")
+var errBehind = errors.New("the leader's log ends before the offset that was already read")
 
 // catchUp reads the topic to its end. The caller holds the lock s.turn.
 func (s *Store) catchUp(ctx context.Context) error {
@@ -189,7 +189,7 @@ func (s *Store) readOn(ctx context.Context) error {
 		if time.Since(s.behind) <= leaderChange {
 			return errBehind
 		}
-		s.logger.Error("records of the topic of schemas are lost; the schemas in them are gone", "offset", end, "nextOffset", s.next)
+		s.logger.Error("records of the schemas topic are lost; the schemas in them are gone", "offset", end, "nextOffset", s.next)
 		s.restart(topic, true) // clients may have written records with the lost ids
 	case s.next > 0 && time.Since(s.fresh) > max(s.log.DeleteRetention()/2, minReread):
 		// The topic has not been read for a long time. Compaction may have removed tombstones that the State has not seen.
@@ -211,7 +211,7 @@ func (s *Store) readOn(ctx context.Context) error {
 		if err := s.applyAll(batches); errors.Is(err, errIncomplete) {
 			return err
 		} else if err != nil {
-			s.logger.Error("the topic of schemas cannot be read further, and no schema can be registered", "offset", s.next, "err", err)
+			s.logger.Error("the schemas topic cannot be read further, and no schema can be registered", "offset", s.next, "err", err)
 			s.damaged = time.Now()
 			return errDamaged
 		}
@@ -226,7 +226,7 @@ func (s *Store) readOn(ctx context.Context) error {
 	return nil
 }
 
-var errIncomplete = errors.New("no complete batch of the topic of schemas has come")
+var errIncomplete = errors.New("the fetch from the schemas topic returned no complete batch")
 
 var errDamaged = errorf(codeStoreFailed, "The topic %s is damaged; the broker's log says more", TopicName)
 
@@ -325,7 +325,7 @@ func (s *Store) applyRecords(records []protocol.Record) {
 	for _, r := range records {
 		if err := state.apply(r.Key, r.Value); err != nil {
 			if s.skipped++; s.skipped <= 10 {
-				s.logger.Warn("a record of the topic of schemas is left out", "offset", r.Offset, "err", err)
+				s.logger.Warn("skipping a record of the schemas topic", "offset", r.Offset, "err", err)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 		return id, 0, nil
 	}
 	if len(topic.Partitions) != 1 {
-		return id, 0, errorf(codeStoreFailed, "The topic %s has %d partitions; schemas need one", TopicName, len(topic.Partitions))
+		return id, 0, errorf(codeStoreFailed, "The topic %s has %d partitions; the registry needs exactly one", TopicName, len(topic.Partitions))
 	}
 	local, err := t.local()
 	if local != nil {
@@ -190,9 +190,9 @@ func (t *Topic) Append(ctx context.Context, batch []byte) error {
 	err := t.append(ctx, batch)
 	switch {
 	case errors.Is(err, protocol.ErrMessageTooLarge), errors.Is(err, protocol.ErrRecordListTooLarge):
-		return errorf(codeSchemaTooLarge, "The change has %d bytes, more than the topic %s takes (max.message.bytes)", len(batch), TopicName)
+		return errorf(codeSchemaTooLarge, "The change has %d bytes, more than the topic %s accepts (max.message.bytes)", len(batch), TopicName)
 	case errors.Is(err, protocol.ErrTopicAuthorizationFailed), errors.Is(err, protocol.ErrClusterAuthorizationFailed), errors.Is(err, protocol.ErrInvalidRecord):
-		t.Logger.Warn("the topic of schemas cannot be written", "err", err)
+		t.Logger.Warn("the schemas topic cannot be written", "err", err)
 		return errorf(codeStoreFailed, "This broker cannot write to the topic %s; its log says why", TopicName)
 	}
 	return err

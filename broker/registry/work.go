@@ -25,7 +25,7 @@ func (w work) do(fn func()) error {
 	defer w.meter.set(w.meter.set(false))
 	if w.turns != nil {
 		if !w.turns.Take(w.from) {
-			return errorf(http.StatusServiceUnavailable, "Too many requests of this address wait for schemas to be compared")
+			return errorf(http.StatusServiceUnavailable, "Too many pending schema comparisons from this address")
 		}
 		defer w.turns.Give()
 	}

@@ -72,7 +72,7 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 	if found == nil {
 		all.closeIdle()
 		if network := auth.NetworkOf(id.host); all.closed || !all.places.Take(network) {
-			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many users at a time")
+			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
 		}
 		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
 		// measured from the record's timestamp, and so would reject records with old timestamps.

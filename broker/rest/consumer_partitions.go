@@ -23,10 +23,10 @@ func (c *call) subscribe() (any, error) {
 		return nil, err
 	}
 	if (len(req.Topics) == 0) == (req.Pattern == "") {
-		return nil, errorf(codeUnprocessable, "A subscription has either topics or a topic_pattern")
+		return nil, errorf(codeUnprocessable, "A subscription must have either topics or a topic_pattern")
 	}
 	if len(req.Topics) > maxTopics {
-		return nil, errorf(codeUnprocessable, "A subscription has at most %d topics", maxTopics)
+		return nil, errorf(codeUnprocessable, "A subscription may have at most %d topics", maxTopics)
 	}
 	if _, err := pattern.Compile(req.Pattern); err != nil {
 		return nil, errorf(codeUnprocessable, "The topic_pattern cannot be used: %.1000v", err)
@@ -79,7 +79,7 @@ func (c *call) assign() (any, error) {
 		topics[p.Topic] = true
 	}
 	if len(req.Partitions) > maxPartitions || len(topics) > maxTopics {
-		return nil, errorf(codeUnprocessable, "An assignment has at most %d partitions of %d topics", maxPartitions, maxTopics)
+		return nil, errorf(codeUnprocessable, "An assignment may have at most %d partitions of %d topics", maxPartitions, maxTopics)
 	}
 	return with(c, func(i *instance) (any, error) {
 		if len(i.topics) > 0 || i.pattern != "" {

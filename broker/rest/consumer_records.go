@@ -40,7 +40,7 @@ func (c *call) records() (any, error) {
 	most := maxPollBytes
 	if text := c.URL.Query().Get("max_bytes"); text != "" {
 		if n, err := strconv.Atoi(text); err != nil || n < 0 {
-			return nil, errorf(http.StatusBadRequest, "max_bytes is a number")
+			return nil, errorf(http.StatusBadRequest, "max_bytes must be a number")
 		} else if n > 0 {
 			most = min(n, most)
 		}
@@ -56,7 +56,7 @@ func (c *call) records() (any, error) {
 		if text := c.URL.Query().Get("timeout"); text != "" {
 			ms, err := strconv.ParseInt(text, 10, 64)
 			if err != nil || ms < 0 {
-				return nil, errorf(http.StatusBadRequest, "timeout is a number of milliseconds")
+				return nil, errorf(http.StatusBadRequest, "timeout must be a number of milliseconds")
 			}
 			wait = time.Duration(min(ms, (patience-time.Second).Milliseconds())) * time.Millisecond
 		}
@@ -92,9 +92,9 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 		switch {
 		case len(i.pending) > 0, errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
 		case errors.Is(f.Err, errNoMemory):
-			return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the others, or delete them", f.Topic, f.Partition, errNoMemory)
+			return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the other instances, or delete them", f.Topic, f.Partition, errNoMemory)
 		case errors.Is(f.Err, errLargeBatch):
-			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or go on behind them", f.Topic, f.Partition, errLargeBatch)
+			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or seek past them", f.Topic, f.Partition, errLargeBatch)
 		default:
 			return f.Err
 		}
@@ -160,5 +160,5 @@ func unreadable(r *kgo.Record, e *Error) error {
 	if e.Code/100 != http.StatusUnprocessableEntity {
 		return e // rights are missing, or the registry does not answer
 	}
-	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or go on behind it", r.Offset, r.Topic, r.Partition, e.Message)
+	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or seek past it", r.Offset, r.Topic, r.Partition, e.Message)
 }

@@ -109,7 +109,7 @@ func (c *call) createConsumer() (any, error) {
 	}
 	if req.Format != "" {
 		if i.format = format(strings.ToLower(req.Format)); !i.format.isKnown() {
-			return nil, errorf(codeUnprocessable, "The format is "+formatNames)
+			return nil, errorf(codeUnprocessable, "The format must be "+formatNames)
 		}
 	}
 	switch req.Reset {
@@ -117,19 +117,19 @@ func (c *call) createConsumer() (any, error) {
 	case "earliest":
 		i.reset = kgo.NewOffset().AtStart()
 	default:
-		return nil, errorf(codeUnprocessable, "auto.offset.reset is earliest or latest")
+		return nil, errorf(codeUnprocessable, "auto.offset.reset must be earliest or latest")
 	}
 	if req.AutoCommit != "" {
 		on, err := strconv.ParseBool(string(req.AutoCommit))
 		if err != nil {
-			return nil, errorf(codeUnprocessable, "auto.commit.enable is true or false")
+			return nil, errorf(codeUnprocessable, "auto.commit.enable must be true or false")
 		}
 		i.autoCommit = on
 	}
 	if req.PollTime != "" {
 		ms, err := strconv.ParseInt(string(req.PollTime), 10, 64)
 		if err != nil || ms < 0 {
-			return nil, errorf(codeUnprocessable, "consumer.request.timeout.ms is a number of milliseconds")
+			return nil, errorf(codeUnprocessable, "consumer.request.timeout.ms must be a number of milliseconds")
 		}
 		i.pollTime = time.Duration(min(ms, patience.Milliseconds())) * time.Millisecond
 	}
@@ -162,7 +162,7 @@ func (c *consumers) add(i *instance) error {
 		return errorf(codeInstanceExists, "Consumer instance with the specified ID already exists.")
 	}
 	if c.closed || !c.places.Take(auth.NetworkOf(i.owner.host)) {
-		return errorf(http.StatusServiceUnavailable, "Too many consumers at a time")
+		return errorf(http.StatusServiceUnavailable, "Too many concurrent consumers")
 	}
 	c.of[i.instanceKey] = i
 	i.expiry = time.AfterFunc(idleInstance, func() { c.remove(i) })
@@ -263,7 +263,7 @@ func (i *instance) start(c *call, opts ...kgo.Opt) error {
 	i.stop()
 	h := c.h
 	a := &account{all: &h.consumers.memory, network: auth.NetworkOf(i.owner.host), end: func() {
-		h.opts.Logger.Warn("a REST consumer is ended, because those of its network hold too many records", "principal", i.principal.String(), "host", acl.HostText(i.owner.host), "group", i.group)
+		h.opts.Logger.Warn("closing a REST consumer, because the consumers of its client network buffer too many records", "principal", i.principal.String(), "host", acl.HostText(i.owner.host), "group", i.group)
 		h.consumers.remove(i)
 	}}
 	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a))

@@ -60,7 +60,7 @@ func (f format) decode(text json.RawMessage) ([]byte, error) {
 		err := compact.Compact()
 		return compact, err
 	case text[0] != '"':
-		return nil, errors.New("in the format binary, keys and values are strings in base 64")
+		return nil, errors.New("in the format binary, keys and values must be base64 strings")
 	}
 	encoded, err := []byte(text[1:len(text)-1]), error(nil)
 	if has('\\') {
@@ -68,7 +68,7 @@ func (f format) decode(text json.RawMessage) ([]byte, error) {
 	}
 	b, err2 := base64.StdEncoding.AppendDecode([]byte{}, encoded)
 	if err != nil || err2 != nil {
-		return nil, errors.New("the key or the value is not in base 64")
+		return nil, errors.New("the key or the value is not valid base64")
 	}
 	return b, nil
 }

@@ -205,9 +205,9 @@ func public(err error) *Error {
 		}
 		return errorf(codeKafka, "%s", code.Description)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
-		return errorf(codeKafkaRetriable, "The cluster did not answer in time; what was asked for may have been done")
+		return errorf(codeKafkaRetriable, "The cluster did not answer in time; the operation may have been carried out")
 	}
-	return errorf(codeKafkaRetriable, "The cluster cannot be asked now: %v", err)
+	return errorf(codeKafkaRetriable, "The cluster is not available now: %v", err)
 }
 
 // isV3 reports whether a request is for v3 of the API.
@@ -261,5 +261,5 @@ func bodyError(err error) error {
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return errorf(http.StatusRequestEntityTooLarge, "The request is larger than %d bytes", large.Limit)
 	}
-	return errorf(http.StatusBadRequest, "The request is not what this path takes: %.1000v", err)
+	return errorf(http.StatusBadRequest, "The request is not valid for this path: %.1000v", err)
 }

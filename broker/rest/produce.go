@@ -65,7 +65,7 @@ func (c *call) produce() (any, error) {
 		}
 		if r.partition != nil && all < 0 {
 			if out.Partition = *r.partition; out.Partition < 0 {
-				return nil, errorf(codeUnprocessable, "Record %d: a partition is not negative", i+1)
+				return nil, errorf(codeUnprocessable, "Record %d: the partition must not be negative", i+1)
 			}
 			highest = max(highest, out.Partition)
 		}
@@ -252,7 +252,7 @@ func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err er
 	case f == "string":
 		var text string
 		if json.Unmarshal(d.Data, &text) != nil {
-			err = errors.New("data of the type STRING is a string")
+			err = errors.New("data of the type STRING must be a string")
 		}
 		b = []byte(text)
 	default:
@@ -268,7 +268,7 @@ func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err er
 // subject's latest schema is used, or plain JSON if the subject does not exist.
 func (d *dataV3) withSchema(s *schemas, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
 	if d.Strategy != "" && d.Strategy != "TOPIC_NAME" {
-		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy is TOPIC_NAME; name other subjects with the field subject")
+		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy must be TOPIC_NAME; name other subjects with the field subject")
 	}
 	choice := d.schemaChoice
 	choice.Subject, choice.format = cmp.Or(choice.Subject, subject), format(strings.ToLower(d.Type))

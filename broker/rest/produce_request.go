@@ -71,7 +71,7 @@ func (c *call) readProduceRequest(body *bytes.Buffer) (req produceRequest, err e
 	})
 	if err == nil {
 		if _, end := r.ReadToken(); end != io.EOF {
-			err = errors.New("there is more after the JSON object")
+			err = errors.New("unexpected data after the JSON object")
 		}
 	}
 	return req, bodyError(err)

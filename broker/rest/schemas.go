@@ -125,7 +125,7 @@ func (s *schemas) public(err error) error {
 func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 	turns := s.c.h.converting
 	if !turns.Take(auth.Origin{Listener: s.c.who.Listener, Address: s.c.who.Host}) {
-		return nil, errorf(http.StatusServiceUnavailable, "Too many requests of this address wait for records to be converted")
+		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions from this address")
 	}
 	defer turns.Give()
 	if err := s.c.Context().Err(); err != nil {
@@ -141,7 +141,7 @@ func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 // encode returns the bytes of a key or a value that is not null.
 func (s *schemas) encode(codec *serde.Codec, text json.RawMessage) ([]byte, error) {
 	if s.converted > maxConvertedBytes {
-		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes with their schemas", maxConvertedBytes)
+		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes when encoded with their schemas", maxConvertedBytes)
 	}
 	data, err := s.convert(func() ([]byte, error) { return codec.Encode(text, "") })
 	s.converted += len(data)

@@ -28,7 +28,7 @@ func limitMemory(logger *slog.Logger) {
 		return
 	}
 	debug.SetMemoryLimit(limit / 10 * 9)
-	logger.Info("Keeping to the memory limit of the control group", "bytes", limit)
+	logger.Info("Applying the memory limit of the cgroup", "bytes", limit)
 }
 
 // cgroupMemoryLimit returns the lowest memory limit among the process's control groups (v1 or v2) and their ancestors, or

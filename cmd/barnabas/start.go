@@ -58,7 +58,7 @@ func start(args []string, stdout, stderr io.Writer) int {
 	logger := registry.Logger(loggers.Root, newLogHandler(stdout, c.Broker().LogFormat))
 	if options.MapEnvironment {
 		for _, dir := range unusedData(volumes, c.Broker().LogDirs) {
-			logger.Warn("This directory has the data of a broker and is not used. KAFKA_LOG_DIRS says which directories are", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
+			logger.Warn("This directory contains broker data but is not used. KAFKA_LOG_DIRS selects the data directories", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
@@ -168,7 +168,7 @@ func places(c *config.Config, listeners []broker.Listener, port *admin.Server, r
 		text string
 		l    *config.Listener
 		path string
-	}{{"The console is at ", c.Broker().Console, ""}, {"Other machines read metrics at ", c.Broker().Metrics, "/metrics"}} {
+	}{{"The console is at ", c.Broker().Console, ""}, {"Other machines can read metrics at ", c.Broker().Metrics, "/metrics"}} {
 		if place.l == nil || running == nil {
 			continue
 		}

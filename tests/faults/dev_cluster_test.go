@@ -157,7 +157,7 @@ func TestDevClusterServesThroughTheLossOfEachBroker(t *testing.T) {
 		if out, err := exec.Command("pkill", "-KILL", "-f", "start "+file).CombinedOutput(); err != nil {
 			t.Fatalf("kill broker %d: %v %s", id, err, out)
 		}
-		_, again, _ := strings.Cut(cluster.waitFor(t, fmt.Sprintf("Broker %d has ended. Start it again:", id)), "again: ")
+		_, again, _ := strings.Cut(cluster.waitFor(t, fmt.Sprintf("Broker %d has exited. Start it again:", id)), "again: ")
 		first := sent
 		send(3 * time.Second)
 		consumed.waitFor(t, fmt.Sprintf("order %d.", first)) // without the broker

@@ -228,7 +228,7 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	if err != nil || !strings.Contains(out, "are the same") {
 		t.Errorf("%v\n%s", err, out)
 	}
-	for _, want := range []string{"1 committed, 0 were there", "0 committed, 1 were there"} {
+	for _, want := range []string{"1 committed, 0 already present", "0 committed, 1 already present"} {
 		if out, err := migrate("offsets", "--bootstrap-server", c.Brokers[1].Addr, zooKeeperProperties); err != nil || !strings.Contains(out, want) {
 			t.Errorf("want %s, got %v\n%s", want, err, out)
 		}

@@ -69,7 +69,7 @@ type PartitionLag struct {
 	Curve Curve
 }
 
-var errQuestion = protocol.Errorf(protocol.ErrInvalidRequest, "the question cannot be read")
+var errQuestion = protocol.Errorf(protocol.ErrInvalidRequest, "the query cannot be parsed")
 
 // Answer decodes a JSON-encoded [Question] and returns the JSON-encoded [Answer], limited to what the caller may see.
 func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) {

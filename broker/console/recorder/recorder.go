@@ -59,7 +59,7 @@ func (r *Recorder) Start(ctx context.Context) {
 			return
 		}
 		if err := r.run(ctx); err != nil {
-			r.opts.Context.Logger.Error("the history of the console has ended", "err", err)
+			r.opts.Context.Logger.Error("the console has stopped recording its history", "err", err)
 		}
 	})
 }

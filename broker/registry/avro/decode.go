@@ -69,7 +69,7 @@ func (d *decoder) value(n *node, depth int) error {
 	case kindBoolean:
 		b := d.take(1)
 		if b == nil || b[0] > 1 {
-			return document.Mismatchf("a boolean is 0 or 1")
+			return document.Mismatchf("a boolean must be 0 or 1")
 		}
 		d.out.WriteString(strconv.FormatBool(b[0] == 1))
 	case kindInt, kindLong:

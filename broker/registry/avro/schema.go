@@ -186,7 +186,7 @@ func (p *parser) parse(v *document.Value, space string) (*node, error) {
 	case document.Object:
 		return p.parseObject(v, space)
 	}
-	return nil, fmt.Errorf("a type is a name, an object or a list, not %.100s", v.Text)
+	return nil, fmt.Errorf("a type must be a name, an object or a list, not %.100s", v.Text)
 }
 
 func (p *parser) reference(text, space string) (*node, error) {
@@ -404,7 +404,7 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 			return err
 		}
 		if n.symbolSet[s] {
-			return fmt.Errorf("symbol %s is there twice", document.Shown(s))
+			return fmt.Errorf("symbol %s appears twice", document.Shown(s))
 		}
 		n.symbolSet[s] = true
 	}
@@ -436,7 +436,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 			return err
 		}
 		if _, twice := n.byName[*name]; twice {
-			return fmt.Errorf("field %s is there twice", document.Shown(*name))
+			return fmt.Errorf("field %s appears twice", document.Shown(*name))
 		}
 		n.byName[*name] = i
 		f.name, f.owner, f.props = *name, n, propertiesOf(fv, fieldAttributes)
@@ -457,7 +457,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		case strings.EqualFold(*order, "descending") || strings.EqualFold(*order, "ignore"):
 			f.order = strings.ToLower(*order)
 		default:
-			return fmt.Errorf("field %s: %.100q is not an order", document.Shown(f.name), *order)
+			return fmt.Errorf("field %s: %.100q is not a valid sort order", document.Shown(f.name), *order)
 		}
 		t := fv.Get("type")
 		if t == nil {
@@ -479,7 +479,7 @@ func textOf(v *document.Value, attribute string) (*string, error) {
 		return nil, nil
 	}
 	if a.Kind != document.Text {
-		return nil, fmt.Errorf("the attribute %q is not a text", attribute)
+		return nil, fmt.Errorf("the attribute %q is not a string", attribute)
 	}
 	return &a.Text, nil
 }

@@ -69,7 +69,7 @@ func (c *Comparison[T]) Steps() int { return c.steps }
 func (c *Comparison[T]) Once(reader, writer *T, at *Place, compare func() bool) bool {
 	pair := [2]*T{reader, writer}
 	if result, ok := c.known[pair]; ok {
-		return result || c.Fail(at, "TYPE_MISMATCH: the reader's type cannot read the writer's, as at another place")
+		return result || c.Fail(at, "TYPE_MISMATCH: the reader's type cannot read the writer's, as already found elsewhere in the schema")
 	}
 	if c.known == nil {
 		c.known = map[[2]*T]bool{}

@@ -76,7 +76,7 @@ func (r *reader) value(depth int) (v Value, err error) {
 		return v, fmt.Errorf("more than %d values", r.maxValues)
 	}
 	if depth > MaxDepth {
-		return v, fmt.Errorf("more than %d values in each other", MaxDepth)
+		return v, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
 	}
 	switch r.next() {
 	case '[':
@@ -149,7 +149,7 @@ func (v *Value) indexKeys() error {
 			v.places[key] = i
 		}
 		if v.places != nil && len(v.places) <= i || v.places == nil && slices.Contains(v.Keys[:i], key) {
-			return fmt.Errorf("%.100q is there twice", key)
+			return fmt.Errorf("%.100q appears twice", key)
 		}
 	}
 	return nil

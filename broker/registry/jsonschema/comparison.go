@@ -185,7 +185,7 @@ func (c *comparison) meetsEnum(reader, writer *node, at *document.Place) bool {
 		return true
 	}
 	if writer.enum == nil {
-		return c.Fail(at, "ENUM_ARRAY_CHANGED: the reader accepts only some values, the writer others too")
+		return c.Fail(at, "ENUM_ARRAY_CHANGED: the reader accepts only listed values, but the writer is not limited to a list")
 	}
 	c.Step(len(writer.enum))
 	for value := range writer.enum {
@@ -203,11 +203,11 @@ func (c *comparison) meetsNumbers(reader, writer *node, at *document.Place) bool
 	all := true
 	if !atMost(reader.maximum, writer.maximum) && !atMost(reader.maximum, writer.below) ||
 		!atMost(reader.below, writer.below) && (writer.maximum == nil || *writer.maximum >= *reader.below) {
-		all = c.Fail(at, "MAXIMUM_DECREASED: the reader accepts no numbers as large as the writer does")
+		all = c.Fail(at, "MAXIMUM_DECREASED: the reader's maximum is lower than the writer's")
 	}
 	if !atLeast(reader.minimum, writer.minimum) && !atLeast(reader.minimum, writer.above) ||
 		!atLeast(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above) {
-		all = c.Fail(at, "MINIMUM_INCREASED: the reader accepts no numbers as small as the writer does")
+		all = c.Fail(at, "MINIMUM_INCREASED: the reader's minimum is higher than the writer's")
 	}
 	if reader.multipleOf != nil && (writer.multipleOf == nil || math.Abs(math.Remainder(*writer.multipleOf, *reader.multipleOf)) > 1e-9) {
 		all = c.Fail(at, "MULTIPLE_OF_EXPANDED: the reader accepts fewer numbers")
@@ -221,10 +221,10 @@ func (c *comparison) meetsTexts(reader, writer *node, at *document.Place) bool {
 	}
 	all := true
 	if !atMost(reader.maxLength, writer.maxLength) {
-		all = c.Fail(at, "MAX_LENGTH_DECREASED: the reader accepts no texts as long as the writer does")
+		all = c.Fail(at, "MAX_LENGTH_DECREASED: the reader's maxLength is lower than the writer's")
 	}
 	if !atLeast(nonZero(reader.minLength), writer.minLength) {
-		all = c.Fail(at, "MIN_LENGTH_INCREASED: the reader accepts no texts as short as the writer does")
+		all = c.Fail(at, "MIN_LENGTH_INCREASED: the reader's minLength is higher than the writer's")
 	}
 	if reader.pattern != nil && (writer.pattern == nil || *reader.pattern != *writer.pattern) {
 		all = c.Fail(at, "PATTERN_CHANGED: the reader has another pattern")
@@ -246,13 +246,13 @@ func (c *comparison) meetsArray(reader, writer *node, at *document.Place) bool {
 	}
 	all := true
 	if !atMost(reader.maxItems, writer.maxItems) {
-		all = c.Fail(at, "MAX_ITEMS_DECREASED: the reader accepts no arrays as long as the writer does")
+		all = c.Fail(at, "MAX_ITEMS_DECREASED: the reader's maxItems is lower than the writer's")
 	}
 	if !atLeast(nonZero(reader.minItems), writer.minItems) {
-		all = c.Fail(at, "MIN_ITEMS_INCREASED: the reader accepts no arrays as short as the writer does")
+		all = c.Fail(at, "MIN_ITEMS_INCREASED: the reader's minItems is higher than the writer's")
 	}
 	if reader.uniqueItems && !writer.uniqueItems {
-		all = c.Fail(at, "UNIQUE_ITEMS_ADDED: the reader accepts no equal items")
+		all = c.Fail(at, "UNIQUE_ITEMS_ADDED: the reader does not accept duplicate items")
 	}
 	inside := &document.Place{In: at, Field: "items"}
 	for i := range max(len(reader.tuple), len(writer.tuple)) {
@@ -277,10 +277,10 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 	}
 	all := true
 	if !atMost(reader.maxProperties, writer.maxProperties) {
-		all = c.Fail(at, "MAX_PROPERTIES_DECREASED: the reader accepts no objects with as many properties as the writer does")
+		all = c.Fail(at, "MAX_PROPERTIES_DECREASED: the reader's maxProperties is lower than the writer's")
 	}
 	if !atLeast(nonZero(reader.minProperties), writer.minProperties) {
-		all = c.Fail(at, "MIN_PROPERTIES_INCREASED: the reader accepts no objects with as few properties as the writer does")
+		all = c.Fail(at, "MIN_PROPERTIES_INCREASED: the reader's minProperties is higher than the writer's")
 	}
 	c.Step(len(reader.required) + len(writer.required))
 	required := make(map[string]bool, len(writer.required))

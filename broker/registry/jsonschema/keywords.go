@@ -62,7 +62,7 @@ func (k *keywords) texts(keyword string) (list []string) {
 	}
 	for _, item := range v.Items {
 		if item.Kind != document.Text {
-			k.fail(keyword, "a list of texts")
+			k.fail(keyword, "a list of strings")
 			return nil
 		}
 		list = append(list, item.Text)
@@ -109,7 +109,7 @@ func (k *keywords) schemas(keyword string) (list []*node) {
 		return nil
 	}
 	if len(v.Items) == 0 && keyword != "items" {
-		k.fail(keyword, "a list with a schema")
+		k.fail(keyword, "a non-empty list of schemas")
 	}
 	for i := range v.Items {
 		list = append(list, k.at(location{&v.Items[i], k.l.base}))

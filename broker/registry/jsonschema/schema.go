@@ -186,7 +186,7 @@ func resolve(base *url.URL, reference string) (*url.URL, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("%.200q is not an address", reference)
+	return nil, fmt.Errorf("%.200q is not a valid URI", reference)
 }
 
 // split returns an address without its fragment, and the fragment.
@@ -240,7 +240,7 @@ func (p *parser) find(from *base, reference string) (l location, known bool, err
 			}
 		}
 	} else if fragment, err = url.PathUnescape(fragment); err != nil {
-		return l, false, fmt.Errorf("%.200q is not an address", reference)
+		return l, false, fmt.Errorf("%.200q is not a valid URI", reference)
 	}
 	if fragment == "" {
 		return l, true, nil
@@ -271,7 +271,7 @@ func (p *parser) parse(l location) (*node, error) {
 		return n, nil
 	}
 	if len(p.nodes) == maxNodes {
-		return nil, fmt.Errorf("the schema has more than %d schemas in it", maxNodes)
+		return nil, fmt.Errorf("the schema has more than %d subschemas", maxNodes)
 	}
 	n := &node{types: allTypes}
 	p.nodes[l.v] = n
@@ -281,7 +281,7 @@ func (p *parser) parse(l location) (*node, error) {
 		return n, nil
 	case document.Object:
 	default:
-		return nil, fmt.Errorf("a schema is an object or a boolean, not %.100s", l.v.Text)
+		return nil, fmt.Errorf("a schema must be an object or a boolean, not %.100s", l.v.Text)
 	}
 	l, err := p.enter(l.v, l.base)
 	if err != nil {

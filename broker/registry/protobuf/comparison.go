@@ -134,7 +134,7 @@ func (c *comparison) field(reader, writer *field, inReader, inWriter *message, a
 	}
 	repeated := reader.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED
 	if repeated != (writer.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED) && is != "bytes" && is != "message" {
-		c.Fail(at, "FIELD_NUMERIC_LABEL_CHANGED: only texts, bytes and messages can become repeated, or no longer be it")
+		c.Fail(at, "FIELD_NUMERIC_LABEL_CHANGED: only string, bytes and message fields can change to or from repeated")
 	}
 	if is != "message" && is != "group" {
 		return

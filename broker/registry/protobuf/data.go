@@ -22,7 +22,7 @@ var errNoMessage = errors.New("the data names a message that the schema does not
 
 // errPieces rejects data in which a non-repeated message field appears more than once. The library would merge the pieces,
 // and the cost of that cannot be measured in advance. Serializers do not write such data.
-var errPieces = errors.New("a field with a message is in the data more than once")
+var errPieces = errors.New("a non-repeated message field appears more than once in the data")
 
 // Decode converts a message to the JSON format of Protocol Buffers. As written by Confluent's serializers, the data begins
 // with the path to the message's type within the file: a count followed by that many indexes, or a single 0 for the first

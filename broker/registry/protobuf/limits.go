@@ -23,7 +23,7 @@ const (
 // budget counts the tokens of the files of one schema.
 type budget struct{ tokens int }
 
-var errTooLong = fmt.Errorf("with its imports the schema has more than %d words and signs", maxTokens)
+var errTooLong = fmt.Errorf("with its imports the schema has more than %d tokens", maxTokens)
 
 func (b *budget) spend(tokens int) error {
 	if b.tokens += tokens; b.tokens > maxTokens {
@@ -56,7 +56,7 @@ func (b *budget) checkText(text string) error {
 			continue
 		case '{', '[', '(', '<':
 			if depth++; depth > maxDepth {
-				return fmt.Errorf("more than %d brackets in each other", maxDepth)
+				return fmt.Errorf("brackets are nested more than %d levels deep", maxDepth)
 			}
 			if c == '<' {
 				tokens += 12
@@ -91,7 +91,7 @@ func afterComment(text string, i int) int {
 
 var errTooMany = fmt.Errorf("more than %d fields and enum values", maxStatements)
 
-var errLongNames = errors.New("the names of the schema, each with those around it, are too long")
+var errLongNames = errors.New("the fully qualified names in the schema are too long")
 
 // names tracks the number and total length of the fully qualified names in a file.
 type names struct{ count, size int }

@@ -63,7 +63,7 @@ func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err err
 func (c *Codec) Decode(data []byte, maxBytes int) (text json.RawMessage, err error) {
 	defer fault.Recover(&err)
 	if id, _ := ID(data); id != c.ID {
-		return nil, fmt.Errorf("the data does not name the schema %d", c.ID)
+		return nil, fmt.Errorf("the data does not begin with the schema id %d", c.ID)
 	}
 	data, maxBytes = data[headerBytes:], min(maxBytes, MaxBytes)
 	switch {

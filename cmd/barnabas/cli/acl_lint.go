@@ -40,7 +40,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 						return &failure{what: "cannot query the administration port", why: err.Error(), do: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
 					}
 					for i := range unused {
-						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has decided nothing since the broker started"})
+						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has not decided any request since the broker started"})
 					}
 				}
 				if err := e.showFindings(found); err != nil {

@@ -29,8 +29,8 @@ func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
 	f.bool(&o.cluster, "cluster", 0, "the cluster")
 	f.strings(&o.transactionalIDs, "transactional-id", 0, "ID", "a transactional id")
 	f.strings(&o.tokens, "delegation-token", 0, "ID", "a delegation token")
-	f.strings(&o.users, "user-principal", 0, "PRINCIPAL", "a user, as one that tokens may be made for")
-	f.string(&o.pattern, "resource-pattern-type", 0, patterns, "how names are meant; literal if not given")
+	f.strings(&o.users, "user-principal", 0, "PRINCIPAL", "a user on whose behalf delegation tokens may be created")
+	f.string(&o.pattern, "resource-pattern-type", 0, patterns, "how resource names are matched (default: literal)")
 	f.notEmpty()
 }
 

@@ -95,11 +95,11 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 		return false, err
 	}
 	s.setSizes(largestReplicas(replicas))
-	moves, why := s.replacements(gone, room), "Copying replicas of brokers that are gone to the others"
+	moves, why := s.replacements(gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
 	if len(gone) == 0 {
 		if b.plan.needsPlan(s) {
 			if err := a.setLoads(ctx, s, now); err != nil {
-				b.Logger.Info("The load of partitions is not known, so the plan leaves it out", "err", err)
+				b.Logger.Info("The load of partitions is not known, so the plan ignores it", "err", err)
 			}
 		}
 		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
@@ -107,7 +107,7 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	next := s.nextMoves(moves, room)
 	if len(next) == 0 && copying >= 0 {
 		if p := &s.Partitions[copying]; b.plan.noteHeld(now) {
-			b.Logger.Warn("Brokers that are gone are not replaced yet, because reassignments have not ended", "gone", numbers(gone), "waiting", len(moves),
+			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", numbers(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
 					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", reassignmentRateKey, p.Topic, p.Partition))
 		}
@@ -116,7 +116,7 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	b.plan.heldSince = time.Time{}
 	if len(next) == 0 {
 		if b.plan.moves = nil; len(moves) > 0 {
-			return false, errors.New("the brokers that are to get replicas have too little room, or a broker does not report its disks")
+			return false, errors.New("the destination brokers have too little disk space, or a broker does not report its disks")
 		}
 		return false, nil
 	}

@@ -191,7 +191,7 @@ func TestRateLimitsReassignments(t *testing.T) {
 		o.run(0, "produce", "orders", strings.Repeat("x", 2000))
 	}
 	o.expect("--rate requires --execute", o.run(2, "cluster", "balance", "--rate", "1MB"))
-	o.expect("each broker copies 1 B a second at most", o.run(0, "cluster", "reassign", "orders", "--brokers", "1", "--execute", "--rate", "1"))
+	o.expect("each broker copies at most 1 B per second", o.run(0, "cluster", "reassign", "orders", "--brokers", "1", "--execute", "--rate", "1"))
 	brokertest.AwaitMetadata(t, brokers...)
 	o.expect("still being copied", o.run(4, "cluster", "reassign", "orders", "--brokers", "2", "--execute", "--wait", "1s"))
 	o.expect("done", o.run(0, "cluster", "reassign", "orders", "--brokers", "2", "--execute", "--wait", "2m", "--rate", "0"))

@@ -23,7 +23,7 @@ ssl.truststore.location=%s
 ssl.keystore.type=PEM
 ssl.keystore.location=%s
 `, bootstrap, ca, key), false},
-		{name + "-p12.properties", fmt.Sprintf(`# Java clients and tools of any age.
+		{name + "-p12.properties", fmt.Sprintf(`# Java clients and tools of any version.
 bootstrap.servers=%s
 security.protocol=SSL
 ssl.truststore.type=PKCS12

@@ -154,7 +154,7 @@ func (e *env) globalFlags(f *flagSet) {
 	f.string(&e.bootstrap, "bootstrap-server", 'b', "HOST:PORT,...", "addresses of brokers to connect to first (BARNABAS_BOOTSTRAP, or "+defaultBootstrap+")")
 	f.notEmpty()
 	f.string(&e.commandConfig, "command-config", 'C', "FILE", "properties of the client: security.protocol, sasl.*, ssl.* (BARNABAS_COMMAND_CONFIG)")
-	f.string(&e.asNode, "as-node", 0, "FILE|env", "connect as the broker with this server.properties does, or with the environment of this container (BARNABAS_AS_NODE)")
+	f.string(&e.asNode, "as-node", 0, "FILE|env", "connect with the identity of the broker that this server.properties, or this container's environment, configures (BARNABAS_AS_NODE)")
 	f.strings(&e.properties, "client-property", 'X', "KEY=VALUE", "a property of the client; may be repeated")
 	f.string(&e.output, "output", 'o', "table|json", "output format")
 	f.duration(&e.timeout, "timeout", 0, "DURATION", "time limit for requests to the cluster")

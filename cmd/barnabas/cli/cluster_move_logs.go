@@ -97,7 +97,7 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 		}
 	}
 	if free := dirs[to].UsableBytes; free >= 0 && total > free {
-		return nil, &failure{what: to + " has too little room", why: fmt.Sprintf("it would get %s and has %s free", size(total), size(free))}
+		return nil, &failure{what: to + " has too little disk space", why: fmt.Sprintf("it would get %s and has %s free", size(total), size(free))}
 	}
 	return moves, nil
 }

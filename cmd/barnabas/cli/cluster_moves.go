@@ -83,7 +83,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 			s.setSizes(sizes)
 			if task.byLoad {
 				if err := a.setLoads(ctx, s, time.Now()); err != nil {
-					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan leaves it out:", printable(err.Error()))
+					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", printable(err.Error()))
 				}
 			}
 			return task.plan(s)
@@ -249,7 +249,7 @@ func checkRoom(moves []replicaMove, sizes map[partitionName]int64, room map[int3
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(incoming)) {
 		if free, known := room[id]; known && incoming[id] > free {
-			errs = append(errs, &failure{what: fmt.Sprintf("broker %d has too little room", id), why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
+			errs = append(errs, &failure{what: fmt.Sprintf("broker %d has too little disk space", id), why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
 		}
 	}
 	return errors.Join(errs...)

@@ -148,7 +148,7 @@ func (w *planWriter) secureCluster(dir string, nodes []plannedNode) (err error) 
 	if err != nil {
 		return err
 	}
-	w.common += fmt.Sprintf("# The administrator's password, hashed. It counts at the first start of the cluster.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
+	w.common += fmt.Sprintf("# The administrator's password, hashed. The user is created at start if it does not exist.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
 		adminName, userIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
 	text := fmt.Sprintf(`# The administrator, for --command-config of barnabas and of Kafka's commands.
 bootstrap.servers=%s
@@ -220,8 +220,8 @@ func (w *planWriter) extend(nodes []plannedNode) error {
 		return nil
 	}
 	if len(before) < 3 {
-		return &failure{what: "the cluster in " + w.shown + " was planned for " + count(len(before), "node") + ", and has settings for that",
-			do: "Plan all nodes anew in another directory (--out), the old one first; docs/cluster.md has the steps."}
+		return &failure{what: "the cluster in " + w.shown + " was planned for " + count(len(before), "node") + ", and its settings depend on that number",
+			do: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/cluster.md has the steps."}
 	}
 	if w.secure {
 		if w.ca, err = (&certDir{dir: filepath.Join(w.dir, defaultCADir)}).load(); err != nil {
@@ -356,7 +356,7 @@ func (w *planWriter) steps() planSteps {
 func (w *planWriter) show(e *env) error {
 	steps := w.steps()
 	if w.size == 2 {
-		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is away, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
 	}
 	result := struct {
 		Dir   string        `json:"dir"`

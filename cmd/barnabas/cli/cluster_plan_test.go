@@ -72,7 +72,7 @@ func TestPlanWritesValidConfigurations(t *testing.T) {
 		for _, args := range [][]string{{}, {"--secure"}} {
 			dir := filepath.Join(t.TempDir(), "cluster")
 			out := plan(t, 0, append(args, "--hosts", hosts, "--racks", hosts, "--out", dir)...)
-			if warned := strings.Contains(out, "while one of two nodes is away"); warned != (hosts == "a,b") {
+			if warned := strings.Contains(out, "while one of two nodes is down"); warned != (hosts == "a,b") {
 				t.Errorf("%s: warning of two nodes: %v", hosts, warned)
 			}
 			files, err := filepath.Glob(dir + "/*/server.properties")
@@ -181,7 +181,7 @@ func TestPlanRefusals(t *testing.T) {
 		{2, "--hosts a,A", "new", "is listed twice"},
 		{2, "--hosts a;b", "new", "not a host name"},
 		{2, "--hosts ../a", "new", "not a host name"},
-		{2, "--hosts a:65534", "new", "the port is from"},
+		{2, "--hosts a:65534", "new", "the port must be from"},
 		{2, "--hosts a,b --racks x", "new", "1 rack for 2 hosts"},
 		{2, "--hosts a --log-dirs data", "new", "absolute"},
 		{1, "--hosts a", "", "does not contain a plan"},

@@ -17,7 +17,7 @@ func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 	value := number(bytesPerSecond)
 	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, reassignmentRateKey, &value}}, false)
 	if err == nil && bytesPerSecond > 0 {
-		fmt.Fprintf(a.env.stderr, "each broker copies %s a second at most, in this and in later reassignments; --rate 0 ends that\n", size(bytesPerSecond))
+		fmt.Fprintf(a.env.stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))
 	}
 	return err
 }

@@ -111,18 +111,18 @@ func (r *recovery) writeTo(w io.Writer) error {
 		fmt.Fprintf(w, ", made %s", r.Newest.Format(time.RFC3339))
 	}
 	if r.Rejoin {
-		_, err := fmt.Fprintf(w, "\nIt forgets all of it and gets that of the cluster when it is started. Its records stay.\n")
+		_, err := fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n")
 		return err
 	}
 	fmt.Fprintf(w, "\nvoters: %s; from now on: %d\n", numbers(r.Voters), r.Node)
 	fmt.Fprintf(w, "%s: node %d can lead %d at once", count(r.Leads+r.Waiting, "partition"), r.Node, r.Leads)
 	if r.Waiting > 0 {
-		fmt.Fprintf(w, "; %d are offline until a broker is back that has them: %s", r.Waiting, numbers(r.WaitFor))
+		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, numbers(r.WaitFor))
 	}
 	_, err := fmt.Fprint(w, `
 
 What may be lost, if other nodes had newer metadata:
-- topics, settings, ACLs, users and tokens made or changed since; what was deleted since is back
+- topics, settings, ACLs, users and tokens made or changed since; anything deleted since then reappears
 - records of partitions in which this node had fallen behind since: it may lead them without having everything
 `)
 	return err

@@ -73,7 +73,7 @@ func (s *clusterState) status() clusterStatus {
 		state := "serving"
 		if !b.Live {
 			state = "away"
-			out.Problems = append(out.Problems, fmt.Sprintf("broker %d does not serve", b.ID))
+			out.Problems = append(out.Problems, fmt.Sprintf("broker %d is down", b.ID))
 		}
 		if b.Address == "" {
 			state = "unknown"
@@ -89,7 +89,7 @@ func (s *clusterState) status() clusterStatus {
 				out.Controllers = append(out.Controllers, brokerStatus{ID: v.ID, State: "controller", Metadata: q.role(v.ID)})
 			}
 			if !v.InSync && q.Leader >= 0 {
-				out.Problems = append(out.Problems, fmt.Sprintf("voter %d of the metadata quorum is away or behind", v.ID))
+				out.Problems = append(out.Problems, fmt.Sprintf("voter %d of the metadata quorum is down or lagging", v.ID))
 			}
 		}
 	}

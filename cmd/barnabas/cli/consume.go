@@ -373,7 +373,7 @@ func (c *consumer) poll() error {
 				continue
 			}
 			if o.max >= 0 && !o.exit {
-				return &incompleteError{fmt.Sprintf("%s came, not %d, before --wait %v ran out", count(int(c.read), "record"), o.max, o.wait)}
+				return &incompleteError{fmt.Sprintf("received %s instead of %d before --wait %v expired", count(int(c.read), "record"), o.max, o.wait)}
 			}
 			return nil
 		}

@@ -113,7 +113,7 @@ func (e *env) reason(err error) (why, do string) {
 	case errors.As(err, &invalid):
 		return "the broker's certificate is invalid: " + invalid.Error(), ""
 	case errors.As(err, &op) && op.Op == "remote error":
-		return "the broker refused the TLS connection: " + op.Err.Error(), e.mismatch("A listener with ssl.client.auth=required wants a certificate that it trusts: ssl.keystore.location.")
+		return "the broker refused the TLS connection: " + op.Err.Error(), e.mismatch("A listener with ssl.client.auth=required needs a client certificate that it trusts: ssl.keystore.location.")
 	case errors.Is(err, io.EOF), errors.Is(err, platform.ErrConnectionReset), errors.Is(err, platform.ErrBrokenPipe), errors.As(err, &record):
 		return "the broker at " + e.bootstrap + " closed the connection", e.mismatch("It may not be a Kafka listener; check the broker's log.")
 	case errors.Is(err, context.DeadlineExceeded):
@@ -184,7 +184,7 @@ func remedy(code *kerr.Error) string {
 	case kerr.NonEmptyGroup.Code, kerr.UnknownMemberID.Code:
 		return "Stop the group's consumers first; `barnabas group describe` shows them."
 	case kerr.GroupIDNotFound.Code:
-		return "`barnabas group list` shows the groups there are."
+		return "`barnabas group list` shows the existing groups."
 	case kerr.GroupSubscribedToTopic.Code:
 		return "Stop the consumers that read the topic first; `barnabas group describe` shows them."
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:

@@ -246,7 +246,7 @@ func (a *admin) groupOffsets(ctx context.Context, group string, members []member
 	start, err1 := a.ListStartOffsets(ctx, names...)
 	end, err2 := a.ListEndOffsets(ctx, names...)
 	if err := cmp.Or(err1, err2); err != nil && len(end) == 0 {
-		return nil, failed(err, "cannot list the ends of the partitions of group %s", group)
+		return nil, failed(err, "cannot list the end offsets of the partitions of group %s", group)
 	}
 	for i := range all {
 		o := &all[i]

@@ -259,14 +259,14 @@ func (e *env) planReset(ctx context.Context, a *admin, committed kadm.OffsetResp
 			case plan.shift != nil:
 				m.Offset = m.From + *plan.shift
 			case m.From < 0:
-				m.Offset, m.note = last.Offset, "none was committed: the end"
+				m.Offset, m.note = last.Offset, "no committed offset: using the log end offset"
 			default:
 				m.Offset = m.From
 			}
 			if m.Offset < first.Offset {
-				m.Offset, m.note = first.Offset, "moved up to the first offset there is"
+				m.Offset, m.note = first.Offset, "raised to the log start offset"
 			} else if m.Offset > last.Offset {
-				m.Offset, m.note = last.Offset, "moved down to the end"
+				m.Offset, m.note = last.Offset, "lowered to the log end offset"
 			}
 			moves = append(moves, m)
 		}

@@ -280,7 +280,7 @@ func (o *kafkaDumpLog) dumpIndex(file string, entrySize int) error {
 	}
 	if o.sane {
 		if len(content)%entrySize != 0 {
-			return &toolError{text: fmt.Sprintf("%s has %d bytes, which is no multiple of %d", file, len(content), entrySize)}
+			return &toolError{text: fmt.Sprintf("%s has %d bytes, which is not a multiple of %d", file, len(content), entrySize)}
 		}
 		fmt.Fprintln(o.out, file, "passed sanity check.")
 		return nil

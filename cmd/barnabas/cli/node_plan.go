@@ -59,7 +59,7 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 		if host, port, err := net.SplitHostPort(text); err == nil {
 			n.Host = host
 			if n.Port, err = strconv.Atoi(port); err != nil || n.Port < 1 || n.Port > 65533 {
-				return nil, badUsage("%s: the port is from 1 to 65533, since nodes also use the two ports after it", text)
+				return nil, badUsage("%s: the port must be from 1 to 65533, since nodes also use the two ports after it", text)
 			}
 		}
 		address, err := netip.ParseAddr(n.Host)

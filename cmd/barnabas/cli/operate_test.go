@@ -67,7 +67,7 @@ func TestRollingRestart(t *testing.T) {
 	o.expect("unavailable during the restart, with no other replica: single-", o.run(0, "cluster", "can-restart", "1", "--wait", "1m"))
 
 	brokers[0].Stop()
-	o.expect("broker 1 does not serve", o.run(0, "cluster", "status"))
+	o.expect("broker 1 is down", o.run(0, "cluster", "status"))
 	o.expect("too few other replicas are in sync: orders-0 and 5 more", o.run(4, "cluster", "can-restart", "2"))
 	o.expect("broker 1 can be restarted", o.run(0, "cluster", "can-restart", "1"))
 	brokers[0].Restart()
@@ -237,7 +237,7 @@ func TestRemoveBroker(t *testing.T) {
 	o.expect("nothing was changed", shown)
 	o.expect("broker 3 would be unregistered", shown)
 	o.expect("node 3 would leave the metadata quorum", shown)
-	o.expect("node 3 leaves the metadata quorum: 2 voters left, of which 2 must be there", o.run(0, "cluster", "remove", "3", "-x"))
+	o.expect("node 3 leaves the metadata quorum: 2 voters left, of which 2 must be running", o.run(0, "cluster", "remove", "3", "-x"))
 	o.expect("there is no broker 3", o.run(1, "cluster", "remove", "3"))
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))
 
@@ -305,7 +305,7 @@ func TestRecoverCluster(t *testing.T) {
 	brokers[2].Restart()
 	o.run(0, "topic", "create", "after", "-r", "1")
 
-	o.expect("gets that of the cluster", o.run(0, "cluster", "recover", dirs[0], "--rejoin", "-x"))
+	o.expect("fetches the cluster's metadata", o.run(0, "cluster", "recover", dirs[0], "--rejoin", "-x"))
 	brokers[0].Restart()
 	o.run(0, "cluster", "recover", dirs[1], "--rejoin", "-x")
 	brokers[1].Restart()

@@ -44,7 +44,7 @@ func produceCommand() *command {
 	return &command{
 		name: "produce", args: "TOPIC [VALUE...]", minArgs: 1, maxArgs: -1, summary: "write records from standard input or from arguments",
 		detail: `
---json reads what consume -o json writes, one object a line:
+--json reads what consume -o json writes, one object per line:
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
 With --key-schema or --value-schema, it uses the fields keyJson and valueJson if they are present.`,
 		complete: []string{"topic", ""},
@@ -134,11 +134,11 @@ func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error)
 	codec, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.codec]
 	if !known {
-		return nil, badUsage("--compression is none, gzip, snappy, lz4 or zstd, not %q", o.codec)
+		return nil, badUsage("--compression must be none, gzip, snappy, lz4 or zstd, not %q", o.codec)
 	}
 	acks, known := map[string]kgo.Acks{"all": kgo.AllISRAcks(), "-1": kgo.AllISRAcks(), "1": kgo.LeaderAck(), "0": kgo.NoAck()}[o.acks]
 	if !known {
-		return nil, badUsage("--acks is all, 1 or 0, not %q", o.acks)
+		return nil, badUsage("--acks must be all, 1 or 0, not %q", o.acks)
 	}
 	opts = append(opts, kgo.ProducerBatchCompression(codec), kgo.RequiredAcks(acks))
 	if o.repeatable || o.acks == "0" || o.acks == "1" {

@@ -208,7 +208,7 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	types := map[string]sr.SchemaType{"": sr.TypeAvro, "avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
 	t, ok := types[strings.ToLower(kind)]
 	if !ok {
-		return s, badUsage("--type is avro, json or protobuf, not %q", kind)
+		return s, badUsage("--type must be avro, json or protobuf, not %q", kind)
 	}
 	return sr.Schema{Schema: string(text), Type: t}, nil
 }

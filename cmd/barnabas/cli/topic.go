@@ -249,7 +249,7 @@ func topicAlterCommand() *command {
 				}
 				if len(done) > 0 {
 					if o.validateOnly {
-						done = []string{"all of it could be done"}
+						done = []string{"all changes are valid; nothing was changed"}
 					}
 					errs = append(errs, e.done(map[string]any{"done": done}, done...))
 				}

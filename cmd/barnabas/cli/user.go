@@ -75,7 +75,7 @@ func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password strin
 		n = userIterations
 	}
 	if n < scramMinIterations || n > scramMaxIterations {
-		return nil, badUsage("--iterations is between %d and %d", scramMinIterations, scramMaxIterations)
+		return nil, badUsage("--iterations must be between %d and %d", scramMinIterations, scramMaxIterations)
 	}
 	var set []scramUpsertion
 	for _, m := range mechanisms {

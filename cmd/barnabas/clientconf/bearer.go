@@ -138,17 +138,17 @@ func (e *tokenEndpoint) fetch(ctx context.Context) (string, error) {
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return "", fmt.Errorf("ask for a token: %w", err)
+		return "", fmt.Errorf("request a token: %w", err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("ask for a token: the endpoint answered %s", resp.Status)
+		return "", fmt.Errorf("request a token: the endpoint answered %s", resp.Status)
 	}
 	var answer struct {
 		Token string `json:"access_token"`
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, tokenMaxBytes)).Decode(&answer); err != nil || answer.Token == "" {
-		return "", errors.New("ask for a token: the answer holds no access_token")
+		return "", errors.New("request a token: the response has no access_token")
 	}
 	return answer.Token, nil
 }

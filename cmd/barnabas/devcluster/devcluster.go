@@ -75,7 +75,7 @@ func (c *cluster) run(ctx context.Context) (err error) {
 		return err
 	}
 	if c.dir == defaultDir() && !owner.IsOwn(c.dir) {
-		return fmt.Errorf("%s belongs to another user: choose a directory by --dir", c.dir)
+		return fmt.Errorf("%s belongs to another user: choose a directory with --dir", c.dir)
 	}
 	secret, err := c.secret()
 	if err != nil {
@@ -105,7 +105,7 @@ func (c *cluster) run(ctx context.Context) (err error) {
 	c.explain()
 	for left := c.nodes; left > 0; left-- {
 		if id := <-ended; ctx.Err() == nil {
-			fmt.Fprintf(c.stdout, "Broker %d has ended. Start it again: %s start %s\n", id, c.program, c.file(id))
+			fmt.Fprintf(c.stdout, "Broker %d has exited. Start it again: %s start %s\n", id, c.program, c.file(id))
 		}
 	}
 	return nil
@@ -219,9 +219,9 @@ Console: http://%[7]s
   %[3]s consume orders --from-beginning
   %[3]s topic describe orders
 
-Take one away: kill -9 $(pgrep -f broker-2.properties)
+Kill one broker: kill -9 $(pgrep -f broker-2.properties)
 Start it again: %[3]s start %[4]s
-Configurations, data and logs are in %[5]s. Another node takes part if it has barnabas.cluster.secret of %[6]s.
+Configurations, data and logs are in %[5]s. Another node can join if it has the barnabas.cluster.secret from %[6]s.
 Ctrl-C stops all.
 `, c.nodes, strings.Join(addresses, ","), c.program, c.file(min(2, c.nodes)), c.dir, filepath.Join(c.dir, secretName), c.console(1))
 }

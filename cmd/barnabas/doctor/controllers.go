@@ -56,7 +56,7 @@ func (x *examination) controllers(ctx context.Context) {
 		x.advertisedController(at)
 		if own != nil && v.ID >= 0 && v.ID == b.NodeID {
 			if v.Port != own.Port && own.Port != 0 {
-				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.", "others look for this controller at %s, and listener %s binds port %d", at, own.Name, own.Port)
+				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.", "other nodes connect to this controller at %s, but listener %s binds port %d", at, own.Name, own.Port)
 			}
 			continue
 		}
@@ -71,7 +71,7 @@ func (x *examination) advertisedController(at string) {
 			continue
 		}
 		if host, port := x.advertised(l); strings.EqualFold(net.JoinHostPort(host, port), at) {
-			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.", "listener %s tells clients %s, where a controller listens: it serves no clients", l.Name, at)
+			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.", "listener %s advertises %s, which is a controller's address: controllers do not serve clients", l.Name, at)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (x *examination) advertisedController(at string) {
 // controller checks that the name of another controller can be resolved, and connects to it.
 func (x *examination) controller(ctx context.Context, dialer *interbroker.Dialer, host, at string) {
 	if x.o.Offline {
-		x.add("controllers", Skipped, "", "controller %s is another machine", at)
+		x.add("controllers", Skipped, "", "controller %s is on another machine", at)
 		return
 	}
 	if net.ParseIP(host) == nil {

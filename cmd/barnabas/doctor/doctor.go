@@ -146,7 +146,7 @@ func (x *examination) adminPort(ctx context.Context) {
 		return
 	}
 	if err := x.s.Listen(ctx, address); err != nil {
-		x.add("listener", Problem, "Take another port, or none: "+key+"=", "%s=%s: %v", key, address, err)
+		x.add("listener", Problem, "Choose another port, or turn it off: "+key+"=", "%s=%s: %v", key, address, err)
 	}
 }
 
@@ -158,7 +158,7 @@ func (x *examination) files() {
 			continue
 		}
 		if dir := filepath.Dir(path); !x.s.Writable(dir) {
-			x.add("storage", Problem, "Make the directory, owned by the broker's user.", "%s=%s: %s is not there or not writable", key, path, dir)
+			x.add("storage", Problem, "Make the directory, owned by the broker's user.", "%s=%s: %s does not exist or is not writable", key, path, dir)
 		}
 	}
 }
@@ -179,14 +179,14 @@ func (x *examination) acls() {
 	}
 	for _, u := range users {
 		if strings.Contains(u.Name, ",User:") {
-			x.add("acl", Warning, "Principals are separated by semicolons: a certificate's name may hold commas.", "super.users: %s is one principal", u)
+			x.add("acl", Warning, "Principals are separated by semicolons: a certificate's name may hold commas.", "super.users: %s is read as one principal", u)
 		}
 		if u.Type != "User" {
-			x.add("acl", Warning, "Principals of connections are of type User.", "super.users: no client can be %s", u)
+			x.add("acl", Warning, "Principals of connections are of type User.", "super.users: no client can authenticate as %s", u)
 		}
 	}
 	if len(users) == 0 && !a.AllowEveryoneIfNoACLFound {
-		x.add("acl", Problem, "super.users=User:NAME, with the name that an administrator logs in by.", "ACLs are on and there is no super user: no client can create the first ACL")
+		x.add("acl", Problem, "super.users=User:NAME, with an administrator's login name.", "ACLs are on and there is no super user: no client can create the first ACL")
 		return
 	}
 	x.add("acl", OK, "", "%d super users", len(users))
@@ -216,25 +216,25 @@ func (x *examination) storage() {
 		case err != nil:
 			parent := x.existing(dir)
 			if !x.s.Writable(parent) {
-				x.add("storage", Problem, "Make the directory, owned by the broker's user.", "log directory %s is not there and cannot be made: %s is not writable", dir, parent)
+				x.add("storage", Problem, "Make the directory, owned by the broker's user.", "log directory %s does not exist and cannot be created: %s is not writable", dir, parent)
 				continue
 			}
-			x.add("storage", OK, "", "log directory %s will be made", dir)
+			x.add("storage", OK, "", "log directory %s will be created", dir)
 			dir = parent
 		case !info.IsDir():
 			x.add("storage", Problem, "", "log directory %s is not a directory", dir)
 			continue
 		case !x.s.Writable(dir):
-			x.add("storage", Problem, "Give it to the broker's user.", "log directory %s is not writable for this user", dir)
+			x.add("storage", Problem, "Make the broker's user its owner.", "log directory %s is not writable for this user", dir)
 			continue
 		default:
 			if info.Mode().Perm()&0o002 != 0 {
-				x.add("storage", Warning, "chmod o-w "+dir, "anybody on this machine can write to log directory %s", dir)
+				x.add("storage", Warning, "chmod o-w "+dir, "any user of this machine can write to log directory %s", dir)
 			}
 		}
 		free, total, err := x.s.Free(dir)
 		if err == nil && (free < lowSpaceBytes || free < total/lowSpaceParts) {
-			x.add("storage", Warning, "", "only %d MiB are free where log directory %s is", free>>20, dir)
+			x.add("storage", Warning, "", "only %d MiB are free on the disk of log directory %s", free>>20, dir)
 		} else if err == nil {
 			x.add("storage", OK, "", "log directory %s: %d MiB free", dir, free>>20)
 		}
@@ -250,7 +250,7 @@ func (x *examination) durability() {
 	case "auto":
 		x.add("storage", OK, "", "%s=auto: records are on the disk before they are acknowledged while no other replica is in sync", key)
 	default:
-		x.add("storage", OK, "", "%s=off: a power cut can take acknowledged records that only this broker has, as on Apache Kafka", key)
+		x.add("storage", OK, "", "%s=off: a power failure can lose acknowledged records that only this broker has, as on Apache Kafka", key)
 	}
 }
 
@@ -273,7 +273,7 @@ func (x *examination) limits() {
 	switch {
 	case err != nil:
 	case n < wantedFiles:
-		x.add("limits", Warning, "LimitNOFILE=1048576 in the systemd unit, or ulimit -n.", "at most %d files and connections may be open; each partition takes some, each client one", n)
+		x.add("limits", Warning, "LimitNOFILE=1048576 in the systemd unit, or ulimit -n.", "at most %d files and connections may be open; each partition needs several, and each client connection one", n)
 	default:
 		x.add("limits", OK, "", "%d files and connections may be open", n)
 	}

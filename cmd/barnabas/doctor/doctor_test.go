@@ -186,7 +186,7 @@ func TestEachAilmentIsFound(t *testing.T) {
 			}
 		}},
 		{name: "loopback advertised", status: Warning, text: "loopback address", more: []string{"advertised.listeners=SSL://127.0.0.1:9093,SASL_SSL://127.0.0.1:9094"}},
-		{name: "another host", status: Problem, text: "the certificate is not for it", more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
+		{name: "another host", status: Problem, text: "the certificate is not valid for that host", more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
 		{name: "expired", status: Problem, text: "expired on", system: func(s *System) {
 			s.Now = func() time.Time { return time.Now().AddDate(2, 0, 0) }
 		}},
@@ -241,9 +241,9 @@ func TestEachAilmentIsFound(t *testing.T) {
 			s.Writable = func(dir string) bool { return dir != "/nowhere" }
 		}},
 		{name: "no super user", status: Problem, text: "no client can create the first ACL", more: []string{"super.users="}},
-		{name: "commas", status: Warning, text: "is one principal", more: []string{"super.users=User:a,User:b"}},
+		{name: "commas", status: Warning, text: "is read as one principal", more: []string{"super.users=User:a,User:b"}},
 		{name: "bad super user", status: Problem, text: "super.users", more: []string{"super.users=admin"}},
-		{name: "directory not writable", status: Problem, text: "cannot be made", system: func(s *System) { s.Writable = func(string) bool { return false } }},
+		{name: "directory not writable", status: Problem, text: "cannot be created", system: func(s *System) { s.Writable = func(string) bool { return false } }},
 		{name: "little room", status: Warning, text: "MiB are free", system: func(s *System) {
 			s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
 		}},
@@ -333,8 +333,8 @@ func TestControllersAreLookedFor(t *testing.T) {
 		{"not started yet", "", fails(syscall.ECONNREFUSED), Warning, "controller kafka-2:9095 cannot be reached"},
 		{"another secret", "", fails(errors.New("another secret")), Problem, "controller kafka-2:9095 refuses this node: another secret"},
 		{"a short secret", "barnabas.cluster.secret=short", nil, Problem, "32 characters"},
-		{"clients are sent to the controller", "advertised.listeners=SSL://broker.example.com:9095,SASL_SSL://:9094", nil, Problem, "where a controller listens"},
-		{"another port in the voters", strings.Replace(voters, "9095", "9096", 1), nil, Warning, "others look for this controller at broker.example.com:9096"},
+		{"clients are sent to the controller", "advertised.listeners=SSL://broker.example.com:9095,SASL_SSL://:9094", nil, Problem, "which is a controller's address"},
+		{"another port in the voters", strings.Replace(voters, "9095", "9096", 1), nil, Warning, "other nodes connect to this controller at broker.example.com:9096"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s, more := healthy(), quorum

@@ -25,7 +25,7 @@ func (x *examination) httpListeners(ctx context.Context) {
 func (x *examination) httpListener(ctx context.Context, key string, l config.Listener) {
 	if !x.running && l.Port != 0 { // a running broker already holds the port
 		if err := x.s.Listen(ctx, address(l)); err != nil {
-			x.add("listener", Problem, "Take another port.", "%s: %s cannot be bound: %v", key, address(l), err)
+			x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, address(l), err)
 		}
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)

@@ -38,7 +38,7 @@ func (x *examination) listener(ctx context.Context, l config.Listener) {
 	for _, m := range check.Mechanisms {
 		switch {
 		case m.Skipped:
-			x.add("sasl", Skipped, "", "listener %s: %s needs other machines", l.Name, m.Name)
+			x.add("sasl", Skipped, "", "listener %s: checking %s requires contacting other machines", l.Name, m.Name)
 		case m.Err != nil:
 			x.add("sasl", Problem, "", "listener %s: %s: %v", l.Name, m.Name, m.Err)
 		case m.Name == "PLAIN" && x.noUsers(l):
@@ -72,7 +72,7 @@ func (x *examination) noUsers(l config.Listener) bool {
 // already, which may be the one that is examined.
 func (x *examination) socket(ctx context.Context, l config.Listener) (running bool) {
 	if l.Port == 0 {
-		x.add("listener", OK, "", "listener %s takes any free port", l.Name)
+		x.add("listener", OK, "", "listener %s binds any free port", l.Name)
 		return false
 	}
 	err := x.s.Listen(ctx, address(l))
@@ -90,7 +90,7 @@ func (x *examination) socket(ctx context.Context, l config.Listener) (running bo
 		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a broker runs on %s already; it %s", l.Name, address(l), r.String())
 		return true
 	case probeErr == nil:
-		x.add("listener", Problem, "Stop it, or take another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, address(l))
+		x.add("listener", Problem, "Stop it, or choose another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, address(l))
 	default:
 		x.add("listener", Problem, "", "listener %s cannot bind %s: %v", l.Name, address(l), err)
 	}
@@ -103,7 +103,7 @@ func (x *examination) advertisement(ctx context.Context, l config.Listener, runn
 	told := net.JoinHostPort(host, port)
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.IsLoopback() && !isLoopback(l.Host) {
-			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s tells clients %s, a loopback address: clients on other machines cannot connect", l.Name, told)
+			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s advertises %s, a loopback address: clients on other machines cannot connect", l.Name, told)
 		}
 		return
 	}
@@ -117,19 +117,19 @@ func (x *examination) advertisement(ctx context.Context, l config.Listener, runn
 		if l.AdvertisedHost == "" {
 			do = "It is this machine's own name. " + do
 		}
-		x.add("listener", status, do, "listener %s tells clients %s, and the name cannot be resolved here: %v", l.Name, told, err)
+		x.add("listener", status, do, "listener %s advertises %s, but the name cannot be resolved here: %v", l.Name, told, err)
 		return
 	case len(addresses) > 0 && addresses[0].Unmap().IsLoopback() && host != "localhost" && !isLoopback(l.Host):
-		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.", "listener %s tells clients %s, which is %v here", l.Name, told, addresses[0].Unmap())
+		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.", "listener %s advertises %s, which resolves to %v here", l.Name, told, addresses[0].Unmap())
 		return
 	}
 	if running {
 		if _, err := x.s.Probe(ctx, told); err != nil {
-			x.add("listener", Problem, "A firewall, or the wrong port in advertised.listeners.", "listener %s tells clients %s, and nothing answers there: %v", l.Name, told, err)
+			x.add("listener", Problem, "Check for a firewall, or a wrong port in advertised.listeners.", "listener %s advertises %s, but nothing answers there: %v", l.Name, told, err)
 			return
 		}
 	}
-	x.add("listener", OK, "", "listener %s tells clients %s", l.Name, told)
+	x.add("listener", OK, "", "listener %s advertises %s", l.Name, told)
 }
 
 func isLoopback(host string) bool {
@@ -163,7 +163,7 @@ func (x *examination) certificate(l config.Listener, s *tlsconf.Server) {
 	}
 	leaf := config.Certificates[0].Leaf
 	if x.s.Now().Before(leaf.NotBefore) {
-		x.add("certificate", Problem, "Look at this machine's clock.", "listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
+		x.add("certificate", Problem, "Check this machine's clock.", "listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
 	}
 	x.chain(l, config.Certificates[0].Certificate)
 	if host, _ := x.advertised(l); l.Advertised {
@@ -172,7 +172,7 @@ func (x *examination) certificate(l config.Listener, s *tlsconf.Server) {
 			if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 {
 				do = "It has no subject alternative name; only Java clients fall back to its CN. " + do
 			}
-			x.add("certificate", Problem, do, "listener %s tells clients %s, and the certificate is not for it: %v", l.Name, host, err)
+			x.add("certificate", Problem, do, "listener %s advertises %s, but the certificate is not valid for that host: %v", l.Name, host, err)
 			return
 		}
 	}
@@ -200,7 +200,7 @@ func (x *examination) chain(l config.Listener, raw [][]byte) {
 		switch {
 		case string(c.RawIssuer) == string(c.RawSubject): // the root
 		case i+1 == len(chain) && i == 0:
-			x.add("certificate", Warning, "Where an intermediate authority has signed it, its certificate belongs into the key store too.",
+			x.add("certificate", Warning, "If an intermediate authority signed it, add that authority's certificate to the key store.",
 				"listener %s: the key store holds only the broker's own certificate, without that of %s", l.Name, c.Issuer)
 		case i+1 < len(chain) && c.CheckSignatureFrom(chain[i+1]) != nil:
 			x.add("certificate", Problem, "The chain begins with the broker's certificate, each one signed by the next.", "listener %s: %s is not signed by %s, which comes next in the key store",

@@ -57,7 +57,7 @@ func (c *command) offsets(ctx context.Context) error {
 			}
 		}
 	}
-	fmt.Fprintf(c.stdout, "%d offsets of %d groups in ZooKeeper: %d committed, %d were there, %d are of topics that are gone.\n", committed+present+unknown, len(all), committed, present, unknown)
+	fmt.Fprintf(c.stdout, "%d offsets of %d groups in ZooKeeper: %d committed, %d already present, %d for deleted topics.\n", committed+present+unknown, len(all), committed, present, unknown)
 	return nil
 }
 

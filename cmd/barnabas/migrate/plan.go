@@ -96,22 +96,22 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 	out.WriteString("\n")
 	switch {
 	case len(missing) > 0:
-		fmt.Fprintf(&out, "Wait: brokers %d have partitions and do not run. Start them, and ask again.\n", missing)
+		fmt.Fprintf(&out, "Wait: brokers %d have partitions but are not running. Start them, and run this command again.\n", missing)
 	case len(silent) > 0:
-		fmt.Fprintf(&out, "Wait: brokers %s do not take connections. Ask again when they do.\n", strings.Join(silent, ", "))
+		fmt.Fprintf(&out, "Wait: brokers %s do not accept connections. Run this command again when they do.\n", strings.Join(silent, ", "))
 	case behind > 0:
-		fmt.Fprintf(&out, "Wait: %d partitions are not in sync on all their brokers, the first is %s. Ask again.\n", behind, firstBehind)
+		fmt.Fprintf(&out, "Wait: %d partitions are not in sync on all their brokers, the first is %s. Run this command again later.\n", behind, firstBehind)
 	case m.Controller < 0:
-		out.WriteString("Wait: there is no controller. Ask again.\n")
+		out.WriteString("Wait: there is no controller. Run this command again later.\n")
 	case len(apache) == 0:
-		out.WriteString("All brokers are Barnabas. You can stay so. To go on without ZooKeeper: stop all brokers, then barnabas migrate copy.\n")
+		out.WriteString("All brokers are Barnabas. You can keep running this way. To continue without ZooKeeper: stop all brokers, then barnabas migrate copy.\n")
 		return out.String(), true
 	default:
 		next := apache[0]
 		if next == m.Controller && len(apache) > 1 {
 			next = apache[1] // replace the controller last, so that the role moves only once
 		}
-		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, start Barnabas with the same server.properties and data directories, and ask again.\n", next)
+		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, start Barnabas with the same server.properties and data directories, and run this command again.\n", next)
 		if n := counts[next].alone; n > 0 {
 			fmt.Fprintf(&out, "While it is stopped, %d partitions that have no other replica are unavailable.\n", n)
 		}

@@ -44,10 +44,10 @@ func (c *command) verify(ctx context.Context) error {
 		fmt.Fprintln(c.stdout, "only with the brokers: ", line)
 	}
 	if len(lost)+len(added) > 0 {
-		fmt.Fprintf(c.stdout, "%d facts are the same, %d differ.\n", len(here)-len(lost), len(lost)+len(added))
+		fmt.Fprintf(c.stdout, "%d entries are the same, %d differ.\n", len(here)-len(lost), len(lost)+len(added))
 		return errReported
 	}
-	fmt.Fprintf(c.stdout, "%s\nAll %d facts are the same.\n", summary(m), len(here))
+	fmt.Fprintf(c.stdout, "%s\nAll %d entries are the same.\n", summary(m), len(here))
 	return nil
 }
 

@@ -42,7 +42,7 @@ func newControllerAccess(authorizer acl.Authorizer) *controllerAccess {
 }
 
 var (
-	errNoACLsYet = errors.New("this node has yet to learn the ACLs from the other controllers, and lets only super.users in until then")
+	errNoACLsYet = errors.New("this node has not received the ACLs from the other controllers yet, and allows only super.users until then")
 	errNoRight   = errors.New("it is not in super.users, and no ACL allows it ClusterAction")
 )
 

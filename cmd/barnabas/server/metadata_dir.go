@@ -48,7 +48,7 @@ func MetadataDir(c *config.Config) (string, error) {
 			found = append(found, dir)
 		}
 	}
-	const effect = "A new one would not know the topics, users and ACLs of this broker."
+	const effect = "A new store would not know the topics, users and ACLs of this broker."
 	switch {
 	case len(found) > 0:
 		return "", fmt.Errorf("the metadata store %s is missing, but there is one in %s. %s Start with metadata.log.dir=%s, or move the directory %s from there",

@@ -45,13 +45,13 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 	}
 	initial := sync.OnceValues(func() ([]metadata.Record, error) {
 		if copied != nil {
-			logger.Info("The cluster begins with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
+			logger.Info("The cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
 			return copied.Records, nil
 		}
 		records, err := s.importKRaft(filepath.Dir(dir), apache)
 		if n := s.logs.Count(); err == nil && n > 0 && len(records) == 0 {
-			err = fmt.Errorf("the data directories hold partitions (%d), but there is no cluster in the metadata store %s: in a new one none of them would be known; "+
-				"put it back, or move the partitions away", n, dir)
+			err = fmt.Errorf("the data directories hold partitions (%d), but there is no cluster in the metadata store %s: a new cluster would not know them; "+
+				"restore the metadata store, or move the partitions away", n, dir)
 		}
 		return records, err
 	})
@@ -114,12 +114,12 @@ func refuseEmbedded(b *config.Broker) error {
 		return err
 	} else if copied != nil {
 		return fmt.Errorf("zookeeper.connect is set, but %s says that the cluster is leaving ZooKeeper: remove zookeeper.connect, "+
-			"or go back by barnabas migrate cancel on all brokers", copied.Path)
+			"or go back with barnabas migrate cancel on all brokers", copied.Path)
 	}
 	for _, dir := range append(slices.Clone(b.LogDirs), b.MetadataLogDir) {
 		p, err := log.ReadMetaProperties(log.OS{}, dir)
 		if hasStore(dir) || err == nil && p.MetadataDir != "" {
-			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: to move it to ZooKeeper is not supported yet", dir)
+			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}
 		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too
 			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): what ZooKeeper knows of its partitions is old or of another cluster. "+

@@ -77,7 +77,7 @@ func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int
 	if err != nil {
 		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", err)
 	}
-	logger.Info("This broker has drawn an id from ZooKeeper", "broker", id)
+	logger.Info("This broker got its id from ZooKeeper", "broker", id)
 	return id, nil
 }
 
@@ -139,7 +139,7 @@ func dialBrokers(c *config.Config, running *atomic.Pointer[broker.Broker]) (func
 	return func(ctx context.Context, other *metadata.Broker) (zkstore.Conn, error) {
 		endpoint, ok := other.Endpoint(listener.Name)
 		if !ok {
-			return nil, fmt.Errorf("broker %d has no listener %s, which brokers use among each other", other.ID, listener.Name)
+			return nil, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", other.ID, listener.Name)
 		}
 		current := dialer
 		if b := running.Load(); b != nil {

@@ -125,7 +125,7 @@ func (c *Copy) check(logs *log.Manager) error {
 		p := image.Partition(tp)
 		if p == nil || !l.TopicID().IsZero() && l.TopicID() != image.Topic(tp.Topic).ID || l.LatestEpoch() >= p.LeaderEpoch {
 			return fmt.Errorf("%s is older than the data: partition %s has changed since, or is no longer part of the cluster. Nothing has been touched. "+
-				"Take the copy back by barnabas migrate cancel, set zookeeper.connect again, and make a new copy when all brokers have stopped", c.Path, tp)
+				"Delete the copy with barnabas migrate cancel, set zookeeper.connect again, and make a new copy when all brokers have stopped", c.Path, tp)
 		}
 	}
 	return nil

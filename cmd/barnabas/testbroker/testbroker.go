@@ -21,10 +21,10 @@ import (
 const usage = `Usage: barnabas test-broker [--brokers N] [--as RELEASE] [--override KEY=VALUE]...
 
 Run a broker for tests, as a child of the test process. When it is ready, it prints one line of JSON:
-the address for clients, those of all listeners, and that of the control API, which makes requests fail, causes
+the bootstrap address, the listeners' addresses, and the address of the control API, which makes requests fail, causes
 events, moves the clock and empties the broker. docs/testing.md has examples in four languages.
 
-The broker listens on free ports of loopback and keeps its data in a temporary directory. It ends, and removes the
+The broker listens on free loopback ports and keeps its data in a temporary directory. It ends, and removes the
 data, when its standard input is closed, when its parent process is gone, and on SIGTERM, SIGINT and SIGHUP.
 
 Flags:
