@@ -270,7 +270,7 @@ func (c *caseRun) judgeDamaged(tp protocol.TopicPartition, before, now *served, 
 		c.outcome(outOffline)
 		return nil
 	}
-	if c.damage.file == "partition.metadata" && now.end == 0 && before.end > 0 && strings.Contains(c.brokerLog(), "is set aside topic="+tp.Topic) {
+	if c.damage.file == "partition.metadata" && now.end == 0 && before.end > 0 && strings.Contains(c.brokerLog(), "is different or unreadable topic="+tp.Topic) {
 		c.outcome(outAside) // a log of another topic id
 		return nil
 	}
