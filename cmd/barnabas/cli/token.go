@@ -182,17 +182,17 @@ func tokenListCommand() *command {
 	}
 }
 
-// tokenHMAC is where a token's HMAC comes from: a token is named by its id and looked up,
-// or its HMAC is read from standard input.
+// tokenHMAC gets the HMAC that `token renew` and `token expire` need. It asks the broker for the token whose id the user
+// gave or, with --hmac-stdin, reads the HMAC from standard input.
 type tokenHMAC struct{ stdin bool }
 
 func (h *tokenHMAC) flags(f *flagSet) {
-	f.bool(&h.stdin, "hmac-stdin", 0, "read the token's HMAC from standard input instead of giving its id")
+	f.bool(&h.stdin, "hmac-stdin", 0, "identify the token by its HMAC, which is read from standard input")
 }
 
 func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) ([]byte, error) {
 	if h.stdin == (len(args) == 1) {
-		return nil, badUsage("it needs the id of a token, or --hmac-stdin")
+		return nil, badUsage("give either a token id or --hmac-stdin, but not both")
 	}
 	text := ""
 	if h.stdin {
@@ -204,7 +204,7 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 		}
 		i := slices.IndexFunc(list, func(t delegationToken) bool { return t.ID == args[0] })
 		if i < 0 || list[i].HMAC == "" {
-			return nil, &failure{what: "there is no token " + args[0] + ", or you may not see it", do: "--hmac-stdin takes its HMAC instead."}
+			return nil, &failure{what: "there is no token " + args[0] + ", or you may not see it", do: "If you have the token's HMAC, leave out the id and pass the HMAC on standard input with --hmac-stdin."}
 		}
 		text = list[i].HMAC
 	}
@@ -225,7 +225,7 @@ func tokenRenewCommand() *command {
 func tokenExpireCommand() *command {
 	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).expireToken}
 	return &command{
-		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or at a given time", flags: t.flags, run: t.run,
+		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or after a given duration", flags: t.flags, run: t.run,
 	}
 }
 
