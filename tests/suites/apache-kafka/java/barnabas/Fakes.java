@@ -83,7 +83,10 @@ public final class Fakes {
         methods.put("isShutdown", (args, returns) -> !node.alive());
         methods.put("startup", (args, returns) -> { node.start(); return null; });
         methods.put("metadataCache", metadata);
-        methods.put("dataPlaneRequestProcessor", part(Map.of("isConsumerGroupProtocolEnabled", (args, returns) -> true, "metadataCache", metadata)));
+        methods.put("dataPlaneRequestProcessor", part(Map.of(
+            "isConsumerGroupProtocolEnabled", (args, returns) -> true,
+            "brokerId", (args, returns) -> node.id,
+            "metadataCache", metadata)));
         methods.put("groupCoordinator", part(Map.of("groupMetadataTopicConfigs", compacted)));
         Answer logManager = part(Map.of(
             "getLog", (args, returns) -> log(cluster, node, (TopicPartition) args[0]),

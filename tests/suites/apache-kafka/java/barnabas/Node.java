@@ -37,6 +37,7 @@ public final class Node {
     private final Map<String, Integer> ports = new HashMap<>();
     private Process process;
     private Path log;
+    private volatile MetadataResponse lastMetadata;
 
     Node(Map<?, ?> props) {
         props.forEach((key, value) -> this.props.put(key.toString(), text(value)));
@@ -149,10 +150,11 @@ public final class Node {
         return process != null && process.isAlive();
     }
 
-    /** What this broker says of topics and brokers. Tests wait for each broker to know of a change. */
+    /** What this broker says of topics and brokers. Tests wait for each broker to know of a change. A stopped broker keeps its last answer. */
     MetadataResponse metadata() {
+        if (!alive() && lastMetadata != null) return lastMetadata;
         try {
-            return IntegrationTestUtils.connectAndReceive(MetadataRequest.Builder.allTopics().build((short) 12), port(OWN));
+            return lastMetadata = IntegrationTestUtils.connectAndReceive(MetadataRequest.Builder.allTopics().build((short) 12), port(OWN));
         } catch (IOException e) {
             throw new UncheckedIOException("node " + id + " gives no metadata", e);
         }
@@ -215,6 +217,7 @@ public final class Node {
     }
 
     List<File> logDirs() {
-        return List.of(props.getOrDefault("log.dirs", props.getOrDefault("log.dir", "")).split(",")).stream().map(File::new).collect(Collectors.toList());
+        return List.of(props.getOrDefault("log.dirs", props.getOrDefault("log.dir", "")).split(",")).stream()
+            .map(dir -> new File(dir).getAbsoluteFile()).collect(Collectors.toList());
     }
 }
