@@ -112,14 +112,13 @@ func (a *StandardAuthorizer) finish(d Decision) Decision {
 	return d
 }
 
-// anyName is the resource name that Apache Kafka authorizes first when it checks access to any resource of a type. This can
-// change the result; see AuthorizeAny.
+// anyName is a placeholder resource name. To check access to any resource of a type, Apache Kafka first authorizes a
+// resource with this name. ACLs that happen to cover the name affect the result, so AuthorizeAny uses the same one.
 const anyName = "hardcode"
 
-// AuthorizeAny decides whether there is a name for a resource of the type, existing or not, that
-// the principal may do op to. It does so as Apache does: implied operations do not count, and if
-// allow.everyone.if.no.acl.found is true, the answer depends on whether an ACL covers the fixed
-// name anyName.
+// AuthorizeAny decides whether the principal may do op to at least one resource of the type, whether or not that resource
+// exists. It follows Apache Kafka: implied operations (such as Describe, which Read implies) are ignored, and if
+// allow.everyone.if.no.acl.found is true, the answer depends on whether an ACL covers the fixed name anyName.
 func (a *StandardAuthorizer) AuthorizeAny(who auth.Principal, host netip.Addr, op Operation, t ResourceType) Decision {
 	if len(a.superUsers) > 0 && a.superUsers[who] {
 		return Decision{Allowed: true, Reason: SuperUser}
@@ -180,5 +179,5 @@ func ParseGroups(text string) (map[auth.Principal][]auth.Principal, error) {
 	return groups, nil
 }
 
-// GroupPrincipalType is the type of a principal in an ACL that is for a group of principals.
+// GroupPrincipalType is the principal type with which an ACL names a group of principals, as in Group:ops.
 const GroupPrincipalType = "Group"

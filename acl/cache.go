@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// cacheMin and cacheMax bound the decisions that a Cache keeps. It grows while the
-	// connection uses more resources than it has room for.
+	// cacheMin and cacheMax bound the number of decisions that a Cache has room for. The cache grows as long as the
+	// connection uses more resources than fit into it.
 	cacheMin, cacheMax = 16, 1024
 	// cacheWays is how many slots a decision can be stored in; its hash chooses them.
 	cacheWays = 4

@@ -29,13 +29,12 @@ const (
 // Decision is the result of one authorization check. Its zero value refuses.
 type Decision struct {
 	Allowed bool
-	// DryRun is true if the rule refuses, but the operation is allowed because the authorizer
-	// only reports.
+	// DryRun is true if the ACLs refuse the operation, but it is allowed anyway because [Options.DryRun] is set.
 	DryRun  bool
 	Reason  Reason
 	Binding *Binding // the ACL that matched, if Reason is MatchingACL
-	// Covered is true if an ACL covers the resource, even if none matches. AuthorizeAny sets it
-	// on a refusal without checking.
+	// Covered is true if an ACL covers the resource, even if none matches. When AuthorizeAny refuses, it always sets
+	// Covered, whether or not such an ACL exists.
 	Covered bool
 }
 
@@ -84,7 +83,7 @@ type Action struct {
 	Host      netip.Addr
 	Operation Operation
 	Resource  Resource
-	API       string // Kafka's name of the request: ListOffsets
+	API       string // Kafka's name for the request type, such as ListOffsets
 	RefCount  int    // number of items in the request that this decision covers
 }
 
@@ -144,7 +143,7 @@ func (b *Binding) CreateCommand() string { return b.command("create", "") }
 // DeleteCommand is the command that removes the ACL, without asking.
 func (b *Binding) DeleteCommand() string { return b.command("delete", "--force") }
 
-// command writes a command of barnabas acl, whose flags are those of kafka-acls.sh.
+// command returns the command line "barnabas acl <verb>" for this ACL. The flags are the same as those of kafka-acls.sh.
 func (b *Binding) command(verb, more string) string {
 	var s strings.Builder
 	s.WriteString("barnabas acl " + verb)

@@ -19,10 +19,10 @@ type edit struct{ _ byte }
 type rule struct {
 	Binding
 	host host        // Binding.Host, parsed
-	used atomic.Bool // the ACL has determined at least one decision
+	used atomic.Bool // set once this ACL has decided an authorization check
 }
 
-// cell is all ACLs of one pattern, principal and host. It is immutable.
+// cell holds the ACLs that have the same resource pattern, principal and host. It is immutable.
 type cell struct {
 	allow uint32 // bit n: operation n is allowed, implied ones included
 	exact uint32 // like the field allow, but without implied operations
@@ -65,12 +65,13 @@ type grants struct {
 	edit     *edit
 	who      auth.Principal
 	any      cell                 // ACLs for the host *
-	hosts    map[netip.Addr]*cell // nil if there is none
-	networks []network            // no two are the same
+	hosts    map[netip.Addr]*cell // ACLs for single addresses; nil if there are none
+	networks []network            // ACLs for networks, one entry per network
 	inert    []*rule              // ACLs with an invalid host: they match no client, but still cover the resource
 }
 
-// network is all ACLs of one pattern, principal and network. It is immutable.
+// network holds the ACLs that have the same resource pattern and principal, and the same IP network as their host. It is
+// immutable.
 type network struct {
 	prefix netip.Prefix
 	cell
@@ -167,7 +168,7 @@ func (g *grants) all(dst []*rule) []*rule {
 // fewPrincipals is how many principals of a pattern are kept in a list and searched one by one. If there are more, they are in a map.
 const fewPrincipals = 8
 
-// entries is all ACLs of one pattern, by principal; never empty once in an index.
+// entries holds the ACLs of one resource pattern, grouped by principal. An entries value that is in an index is never empty.
 type entries struct {
 	edit *edit
 	few  []*grants

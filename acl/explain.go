@@ -10,14 +10,14 @@ type Explanation struct {
 	Action   Action
 	Decision Decision
 	ACLs     []Considered // every ACL that covers the resource, in the order of Binding.Compare
-	Grant    string       // the command that would allow it, if it is refused
+	Grant    string       // for a refused action, the command that would allow it
 }
 
 // Considered is one ACL that covers the resource.
 type Considered struct {
 	Binding *Binding
 	Applies bool
-	Why     string // why not, if it does not apply
+	Why     string // why the ACL does not apply to the action; empty if it applies
 }
 
 // Explain makes an authorization decision and explains it.

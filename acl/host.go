@@ -8,8 +8,8 @@ import (
 // host is the host of an ACL, parsed when the ACL is stored. The zero value matches no client.
 type host struct {
 	every   bool
-	address netip.Addr   // valid for a single address
-	network netip.Prefix // valid for a network, masked
+	address netip.Addr   // set if the ACL is for a single address
+	network netip.Prefix // set if the ACL is for a network; the host bits are zero
 }
 
 // parseHost parses the host of an ACL: *, an address, or, as of Kafka 4.4, a network such as 10.0.0.0/8, whose host bits are

@@ -139,7 +139,7 @@ func (c *Binding) includes(b *Binding) bool {
 		return c.PatternType == Literal && c.ResourceName == Wildcard
 	}
 	if c.PatternType == Prefixed {
-		return true // its name is a prefix of b's, whichever kind b is
+		return true // c's name is a prefix of b's name, so c covers b whether b is literal or prefixed
 	}
 	return c.ResourceName == Wildcard || b.PatternType == Literal && b.ResourceName == c.ResourceName
 }

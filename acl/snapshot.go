@@ -39,8 +39,8 @@ var seed = maphash.MakeSeed()
 
 func shardOf(who auth.Principal) int { return int(maphash.String(seed, who.Name) % principalShards) }
 
-// NewSnapshot returns a snapshot of the ACLs; nil means that there are none. An invalid ACL
-// covers no resource or matches no client. An ACL that comes twice counts once.
+// NewSnapshot returns a snapshot of the ACLs; nil means that there are none. An invalid ACL covers no resource or matches no
+// client. Duplicate ACLs are stored only once.
 func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 	s := &Snapshot{}
 	if bindings == nil {
@@ -53,8 +53,8 @@ func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 	return s
 }
 
-// Apply returns a copy of s from which the ACLs in the argument removed are deleted, and to which those in the argument
-// added are added.
+// Apply returns a copy of s with two changes: it first deletes the ACLs listed in removed, and then inserts those listed in
+// added.
 func (s *Snapshot) Apply(added, removed []Binding) *Snapshot {
 	next, ed := *s, new(edit)
 	if len(removed) > 64 && len(removed) > s.count/8 {
@@ -266,7 +266,7 @@ func (s *Snapshot) Unused() []*Binding {
 type question struct {
 	who     auth.Principal
 	host    netip.Addr
-	network netip.Addr // the address without its zone, because no network contains an address that has one
+	network netip.Addr // host without its IPv6 zone; netip.Prefix.Contains is false for an address with a zone
 	op      Operation
 	groups  []auth.Principal
 }

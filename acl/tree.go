@@ -11,7 +11,7 @@ import (
 // from the root to the changed one, and shares the rest.
 type node struct {
 	edit     *edit
-	label    string   // what this path adds to the parent's. Invariant: empty for the root only
+	label    string   // the part of the path after the parent's path. Invariant: empty for the root only
 	index    string   // Invariant: index[i] is the first byte of children[i].label, and no byte comes twice
 	children []*node  // not sorted
 	literal  *entries // ACLs for the name that is exactly the path
