@@ -110,7 +110,7 @@ func DeriveScram(h ScramHash, password string, salt []byte, iterations int32) Sc
 func SaltPassword(h ScramHash, password string, salt []byte, iterations int32) []byte {
 	salted, err := pbkdf2.Key(h.new, password, salt, int(iterations), h.Size())
 	if err != nil {
-		panic("auth: " + err.Error()) // only for an invalid key length or iteration count, which we never pass
+		panic("auth: " + err.Error()) // pbkdf2 fails only for invalid parameters, which we never pass
 	}
 	return salted
 }

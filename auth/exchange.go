@@ -34,7 +34,7 @@ func (p *Peer) doCostly(work func()) {
 	p.Aside(work)
 }
 
-// Identity is what an exchange has proved.
+// Identity describes a client that has authenticated successfully.
 type Identity struct {
 	Principal Principal
 	Mechanism string
@@ -49,9 +49,9 @@ type Identity struct {
 // may not make or renew tokens.
 func (i *Identity) TokenAuthenticated() bool { return i.TokenID != "" }
 
-// Mechanism makes the server's side of exchanges.
+// Mechanism is the server's side of a SASL mechanism. It creates an [Exchange] for each authentication attempt.
 type Mechanism interface {
-	// Name is the mechanism's name as SaslHandshake has it.
+	// Name is the mechanism's name as it appears in SaslHandshake.
 	Name() string
 	// MaxTokenBytes is the size limit of a client's token (a SASL message). A larger token fails without being parsed.
 	MaxTokenBytes() int

@@ -14,8 +14,8 @@ const (
 	handshakeMaxBytes = 4 << 10
 	// requestOverheadBytes is allowed on top of a token for the request around it.
 	requestOverheadBytes = 2 << 10
-	// rawTokenMaxBytes bounds the very first frame where it may be a GSSAPI token without a
-	// handshake.
+	// rawTokenMaxBytes limits the size of a connection's first frame if GSSAPI is enabled. That frame may be a GSSAPI token,
+	// because old clients send one without a handshake.
 	rawTokenMaxBytes = 64 << 10
 	// maxRounds bounds the tokens of one exchange; GSSAPI, the longest, needs three.
 	maxRounds = 12
@@ -28,7 +28,8 @@ const (
 type GateOptions struct {
 	// Mechanisms are those enabled on the listener, in the order they are listed to clients.
 	Mechanisms []Mechanism
-	// MaxReauth is connections.max.reauth.ms of a mechanism, 0 for no limit; nil is 0 for all.
+	// MaxReauth returns connections.max.reauth.ms for a mechanism, or 0 for no limit. If MaxReauth is nil, no mechanism has
+	// a limit.
 	MaxReauth func(mechanism string) time.Duration
 	// MaxReceiveBytes is sasl.server.max.receive.size (default 512 KiB). A Gate applies a lower limit if the mechanism needs
 	// less.
@@ -36,8 +37,8 @@ type GateOptions struct {
 	// APIVersionsMax is the highest supported version of ApiVersions. A higher version is answered with UNSUPPORTED_VERSION
 	// and does not count as the one ApiVersions request that is allowed before authentication.
 	APIVersionsMax int16
-	// Anonymous serves requests before authentication. The caller chooses the principal for
-	// them. Kafka does not have this.
+	// Anonymous lets clients send ordinary requests before they authenticate. The caller chooses the principal for those
+	// requests. Apache Kafka has no such option.
 	Anonymous bool
 	// ChangePrincipal, if set, lets a connection authenticate again at any time, with any
 	// enabled mechanism and as any identity for which it returns no error. If it is nil,
@@ -68,7 +69,7 @@ func (o *GateOptions) maxReceive(ours int) int {
 type gateState int8
 
 const (
-	expectAnything   gateState = iota // the first frame: a request, or a GSSAPI token as in 0.9
+	expectAnything   gateState = iota // the first frame: a request, or a bare GSSAPI token as Kafka 0.9 clients send it
 	expectVersions                    // a request has arrived, but ApiVersions has not been answered yet
 	expectHandshake                   // ApiVersions has been answered
 	expectToken                       // a mechanism is chosen
@@ -99,7 +100,7 @@ type Gate struct {
 	expires       bool
 	expiresAt     time.Time     // valid only if the field expires is true
 	delayed       time.Duration // see Delayed
-	lifetime      time.Duration // from the end of the authentication to expiresAt
+	lifetime      time.Duration // length of the session, from the end of the authentication to expiresAt
 	reauthStarted time.Time     // start of the last re-authentication; zero if there was none
 }
 
@@ -197,8 +198,8 @@ func (g *Gate) request(frame []byte) Verdict {
 	return Verdict{Do: Serve}
 }
 
-// mayReauthenticate reports whether a SaslHandshake begins a re-authentication. Otherwise it
-// is served as a request, which answers ILLEGAL_SASL_STATE.
+// mayReauthenticate reports whether a SaslHandshake begins a re-authentication. If not, the SaslHandshake is passed to the
+// broker like any other request, and the broker answers ILLEGAL_SASL_STATE.
 func (g *Gate) mayReauthenticate() bool {
 	if !g.expires && g.options.ChangePrincipal == nil {
 		return false
@@ -247,8 +248,8 @@ func (g *Gate) begin(m Mechanism, framed bool) {
 	g.state = expectToken
 }
 
-// apiVersions accepts one ApiVersions request that is answered with success. Requests that are
-// answered with an error, such as those of an unknown version, do not count.
+// apiVersions handles an ApiVersions request before authentication. A client may send only one that succeeds. Requests that
+// are answered with an error, such as those of an unknown version, do not count toward that limit.
 func (g *Gate) apiVersions(h protocol.RequestHeader, frame []byte) Verdict {
 	if g.state == expectHandshake {
 		return g.close(CloseNow, errors.New("a second ApiVersions before authentication"))

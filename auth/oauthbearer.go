@@ -21,15 +21,15 @@ type BearerToken struct {
 // BearerValidator checks access tokens. It answers from memory and does not block. If it lacks a
 // key, it refuses the token and fetches the key in the background, for the client's next attempt.
 type BearerValidator interface {
-	// ValidateBearer returns the token, or an error if it is not valid. A *BearerError also
-	// has the status that the client is told.
+	// ValidateBearer returns the token, or an error if it is not valid. If the error is a *BearerError, its status is sent
+	// to the client.
 	ValidateBearer(token string) (BearerToken, error)
 }
 
 // BearerError is a refusal of an access token with the status of RFC 7628 that the client
 // sees.
 type BearerError struct {
-	Status string // e.g. insufficient_scope; any other error is invalid_token
+	Status string // e.g. insufficient_scope; errors of other types are reported as invalid_token
 	Scope  string // the scope that would be sufficient; may be empty
 	Reason error
 }

@@ -22,7 +22,7 @@ type PlainVerifier interface {
 
 // PlainUsers is the user table of a PlainLoginModule.
 type PlainUsers struct {
-	key     [sha256.Size]byte // so that digests of equal passwords differ between processes
+	key     [sha256.Size]byte // random; mixed into each digest, so that digests differ between processes
 	digests map[string][sha256.Size]byte
 	nobody  [sha256.Size]byte // a random digest to compare with if the user does not exist
 
@@ -99,7 +99,7 @@ type plainExchange struct {
 	peer     Peer
 }
 
-// Step takes the only token, [authzid] NUL authcid NUL passwd. The messages are Kafka's.
+// Step takes the only token, [authzid] NUL authcid NUL passwd. The error messages are the same as Apache Kafka's.
 func (e *plainExchange) Step(token []byte) (Step, error) {
 	parts := bytes.SplitN(token, []byte{0}, 4)
 	if len(parts) != 3 {

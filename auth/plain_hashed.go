@@ -23,8 +23,8 @@ const (
 	hashedMinIterations = 10_000
 	hashedSaltBytes     = 16
 
-	// hashedMaxWaiting is how many logins from one origin may queue for a hash computation. The last in a full queue waits
-	// about as long as a client is given to authenticate.
+	// hashedMaxWaiting is how many logins from one [Origin] (listener and client address) may queue for a hash computation.
+	// The last in a full queue waits about as long as a client is given to authenticate.
 	hashedMaxWaiting = 100
 )
 
@@ -127,7 +127,7 @@ func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Siz
 		switch {
 		case peer.Gone != nil && peer.Gone():
 			err = net.ErrClosed
-		case h.remembers(&got): // another login of the user has computed the hash by now
+		case h.remembers(&got): // while this login waited, another one verified the same password
 			fits = true
 		default:
 			var sum []byte

@@ -91,8 +91,9 @@ type ScramOptions struct {
 	// Iterations returns the iteration count that the broker shows for users that do not exist.
 	// It should match the count of most existing users. If the function is nil or returns less than 4096, 4096 is used.
 	Iterations func() int32
-	// Pepper is the secret from which the salts of nonexistent users are derived. Such a salt must be the same in every
-	// attempt, so all brokers of a cluster should have the same Pepper. If it is empty, a random one is used.
+	// Pepper is the secret from which fake salts are derived. The broker sends a fake salt for a user that does not exist,
+	// so that clients cannot tell which users exist. Like a real salt, it must be the same in every attempt, so all brokers
+	// of a cluster should have the same Pepper. If it is empty, a random one is used.
 	Pepper Secret
 	// Rand is the source of nonces. The default is crypto/rand.
 	Rand io.Reader
@@ -254,7 +255,7 @@ func (e *scramExchange) final(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: err}
 	}
 	h := e.scram.options.Hash
-	// librdkafka before 2.6.1 repeats its own half of the nonce in front.
+	// librdkafka before 2.6.1 sends its own nonce a second time, in front of the combined nonce. Accept that form too.
 	if final.nonce != e.nonce && final.nonce != e.clientNonce+e.nonce {
 		return Step{}, &Failure{Reason: errors.New("the nonce is not the one that was agreed")}
 	}

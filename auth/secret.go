@@ -13,8 +13,8 @@ const redacted = "[redacted]"
 // Secret is a password, a key or a token. Whatever prints it, in whatever manner, prints
 // [redacted]; [Secret.Reveal] is the only way to the value. The zero value is empty.
 //
-// The value is behind a pointer because fmt prints the unexported fields of a struct without
-// calling their methods. It then prints an address and not the value.
+// When a Secret is an unexported field of a struct, fmt prints it without calling its methods. The value is therefore behind
+// a pointer, so that in this case fmt prints only an address.
 type Secret struct{ value *string }
 
 // NewSecret makes a secret of a value.

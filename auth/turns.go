@@ -32,7 +32,7 @@ type Turns struct {
 	mu      sync.Mutex
 	free    int
 	taken   int
-	waiting map[Origin][]chan struct{} // oldest first. Invariant: none is empty
+	waiting map[Origin][]chan struct{} // queue of callers per origin, oldest first. Invariant: no queue is empty
 	order   []Origin                   // origins that have waiting callers, in the order in which they are served
 }
 

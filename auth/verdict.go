@@ -37,8 +37,8 @@ type Verdict struct {
 	Authenticated *Identity
 	// Previous is, after a re-authentication, the identity before it.
 	Previous *Identity
-	// Expired says that the connection is closed because its session ran out: Kafka's
-	// expired-connections-killed-count.
+	// Expired is true if the connection is closed because its session has expired. Kafka's metric
+	// expired-connections-killed-count counts these connections.
 	Expired bool
 	// Code and Header are set on a CloseDelayed without Answer, when the client sent an unexpected request during
 	// authentication. A caller that can build a response for that API may send one with this error code.

@@ -27,7 +27,7 @@ type KeySet struct{ keys []publicKey }
 
 type publicKey struct {
 	id        string
-	algorithm string // the only algorithm allowed for this key; "" allows all of its kind
+	algorithm string // the only algorithm allowed for this key; "" allows every algorithm for the key's type
 	kind      string
 	curve     string
 	key       crypto.PublicKey
@@ -174,7 +174,7 @@ func decodeNumber(s string) ([]byte, error) {
 	return b, nil
 }
 
-// maxCandidates bounds the signatures that are computed for a token that names no key.
+// maxCandidates limits how many keys are tried when verifying a token that has no key id.
 const maxCandidates = 8
 
 // candidates returns the keys that may have signed the token.

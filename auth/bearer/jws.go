@@ -92,8 +92,8 @@ func decodeObject(data []byte, into any) error {
 	return nil
 }
 
-// algorithm is a signature algorithm. "none" and the symmetric algorithms are left out: the
-// issuer's keys are public, so with those every client could make valid tokens.
+// algorithm is a signature algorithm. "none" and the symmetric algorithms are not supported, because any client could forge
+// a token with them: "none" needs no key, and the issuer's keys are public.
 type algorithm struct {
 	kind    string // the key's kty
 	curve   string // the key's crv, if it has one

@@ -31,8 +31,7 @@ const (
 
 // SourceOptions configure a KeySource.
 type SourceOptions struct {
-	// URL is sasl.oauthbearer.jwks.endpoint.url, of scheme https or file; http only on the
-	// loopback.
+	// URL is sasl.oauthbearer.jwks.endpoint.url. Its scheme must be https or file; http is allowed only for a loopback host.
 	URL string
 	// Refresh is sasl.oauthbearer.jwks.endpoint.refresh.ms (default 1 hour). RetryBackoff and RetryBackoffMax are
 	// retry.backoff.ms (default 100 ms) and retry.backoff.max.ms (default 10 s) with the same prefix.
@@ -69,7 +68,7 @@ type askedID struct {
 func NewKeySource(o SourceOptions) (*KeySource, error) {
 	u, err := url.Parse(o.URL)
 	if err != nil {
-		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is not a URL") // the error quotes it, and it may have a password
+		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is not a URL") // err would quote a password in the URL
 	}
 	s := &KeySource{o: o, missing: make(chan struct{}, 1)}
 	switch {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Keys is where a Validator finds the issuer's keys. A KeySource is one.
+// Keys provides a Validator with the issuer's keys. [KeySource] implements it.
 type Keys interface {
 	// KeySet returns the keys, nil if there are none yet.
 	KeySet() *KeySet

@@ -48,7 +48,7 @@ const (
 type securityContext struct {
 	client            Name
 	mutual            bool
-	key               types.EncryptionKey // for per-message tokens: the initiator's subkey if it sent one, else ticketKey
+	key               types.EncryptionKey // key for per-message tokens: the client's subkey if it sent one, else ticketKey
 	ticketKey         types.EncryptionKey
 	initiatorSequence uint64
 	authenticatorTime time.Time
@@ -252,8 +252,8 @@ func (m *Mechanism) checksum(sum types.Checksum) (mutual bool, err error) {
 	return flags&contextMutual != 0, nil
 }
 
-// reply builds the AP-REP, which proves to the initiator that we could read its ticket. It carries no acceptor subkey,
-// because not all initiators could use one.
+// reply builds the AP-REP, which proves to the client that we could read its ticket. It carries no acceptor subkey (a key
+// chosen by the server), because not all clients support one.
 func (c *securityContext) reply(sequence uint64) ([]byte, error) {
 	part, err := asn1.Marshal(messages.EncAPRepPart{CTime: c.authenticatorTime, Cusec: c.authenticatorUsec, SequenceNumber: int64(sequence)})
 	if err != nil {

@@ -27,13 +27,13 @@ import (
 // has filled.
 type ClientOptions struct {
 	Krb5Conf    string // path of krb5.conf
-	ServiceName string // first part of the brokers' principals: kafka
-	Keytab      string // path of a key table; empty: the ticket cache
+	ServiceName string // first part of the brokers' principals, usually kafka
+	Keytab      string // path of a key table; if empty, the ticket cache is used
 	Principal   string // the principal to use with the key table: alice@REALM or alice/host@REALM
-	TicketCache string // path; empty: the caller's default cache
+	TicketCache string // path of a ticket cache; if empty, the user's default cache is used
 }
 
-// Client begins exchanges with brokers, under the principal whose ticket or key it has.
+// Client logs in to brokers with GSSAPI, as the principal from its key table or ticket cache.
 type Client struct {
 	options ClientOptions
 
@@ -103,7 +103,7 @@ func (c *Client) current() *client.Client {
 	return c.krb
 }
 
-// ClientSession is one exchange as initiator.
+// ClientSession is the client's side of one GSSAPI exchange.
 type ClientSession struct {
 	key  types.EncryptionKey
 	done bool

@@ -9,7 +9,7 @@ import (
 
 func loadConf(path string) (*config.Config, error) {
 	conf, err := config.Load(path)
-	var skipped config.UnsupportedDirective // such as include, which the library skips
+	var skipped config.UnsupportedDirective // the library skips directives such as include; tolerate that
 	if err != nil && !errors.As(err, &skipped) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}

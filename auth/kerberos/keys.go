@@ -10,7 +10,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 )
 
-// keytabMaxBytes is far above any key table; each key takes about 100 bytes.
+// keytabMaxBytes limits the size of a key table (keytab). Real ones are much smaller: each key takes about 100 bytes.
 const keytabMaxBytes = 1 << 20
 
 // serviceKeys are the keys of one service principal, the newest version first.

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxTokenBytes allows tickets with the authorization data of large directories.
+	// maxTokenBytes leaves room for tickets with a lot of authorization data, such as a large Active Directory issues.
 	maxTokenBytes = 62 << 10
 	// replayLimit limits how many authenticators are remembered per client, at about 70 bytes each. The limit for all
 	// clients together is twice as high.
@@ -39,7 +39,7 @@ type Options struct {
 
 // Mechanism is GSSAPI with Kerberos.
 type Mechanism struct {
-	// Constant.
+	// These fields do not change after New.
 	service Name
 	rules   *Rules
 	skew    time.Duration
@@ -128,7 +128,7 @@ type exchange struct {
 	stage    stage
 	context  securityContext
 	user     string
-	sequence uint64 // of our next token
+	sequence uint64 // sequence number of the next token that we send
 }
 
 // Step takes the next token:
@@ -216,10 +216,9 @@ func (e *exchange) offer() ([]byte, error) {
 	return token, nil
 }
 
-// choice reads the client's last token: the security layer that it chose and the name that it
-// wants to act under. That name must be empty, the client's Kerberos principal, or its mapped user name.
-// The name of this service is accepted too, because kafka-python sends that. It gives the client
-// no other identity.
+// choice reads the client's last token: the security layer that it chose and the name that it wants to act under. That name
+// must be empty, the client's Kerberos principal, or its mapped user name. The name of this service is accepted too, because
+// kafka-python sends that. Whichever name it sends, the client is authenticated as its mapped user.
 func (e *exchange) choice(token []byte) (auth.Step, error) {
 	payload, err := unwrap(token, e.context.key)
 	if err != nil {

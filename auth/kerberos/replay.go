@@ -22,7 +22,7 @@ type replayShard struct {
 	mu    sync.Mutex
 	seen  map[[16]byte]remembered
 	of    map[uint64]int // number of entries in seen per client; never zero
-	sweep int64          // when to delete the expired ones next
+	sweep int64          // when expired entries are next deleted, in Unix nanoseconds
 }
 
 // remembered is what is kept of an authenticator.
@@ -52,8 +52,9 @@ func newReplays(limit int) *Replays {
 }
 
 // check looks up an authenticator by the hash of its ciphertext, and remembers a new one for the given duration. Call it
-// last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. Once a shard has
-// reached the limit, a client is refused if its entries amount to an eighth of the remaining room.
+// last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. A shard has room
+// for twice c.limit entries. Once it is half full, it refuses any client that already holds at least an eighth as many
+// entries as are still free, so that one client cannot lock the others out.
 func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)
 	key := [16]byte(sum[:16])

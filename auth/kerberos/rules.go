@@ -60,7 +60,7 @@ type rule struct {
 	defaultRealm string // set only for DEFAULT, which strips realm and host from names in this realm
 	components   int
 	format       string
-	match        *javaregexp.Regexp // nil: any
+	match        *javaregexp.Regexp // nil matches every name
 	from         *javaregexp.Regexp // nil: no substitution
 	to           javaregexp.Replacement
 	all          bool

@@ -11,7 +11,7 @@ import (
 // unreadableError is the error for a certificate that crypto/x509 cannot parse. That package is stricter than Java,
 // especially about the characters in names.
 type unreadableError struct {
-	subject string // as far as it can be parsed
+	subject string // the certificate's subject, as far as it can be parsed
 	err     error
 }
 
@@ -52,7 +52,8 @@ func subjectOf(der []byte) string {
 	return subject
 }
 
-// addTrusted adds a trusted certificate. One that cannot be read is skipped, and noted.
+// addTrusted adds a trusted certificate. If err is not nil, the certificate could not be parsed, and addTrusted only records
+// that in s.Skipped.
 func (s *Store) addTrusted(alias string, c *x509.Certificate, err error) {
 	if err != nil {
 		s.Skipped = append(s.Skipped, fmt.Sprintf("certificate %q %v; clients that it has signed are refused", alias, err))

@@ -12,7 +12,7 @@ import (
 // Client holds the TLS settings for outgoing connections for the lifetime of the process. Each new connection uses the
 // current content of the files.
 type Client struct {
-	// Constant.
+	// These fields do not change after NewClient.
 	options    Options
 	verifyHost bool
 
@@ -44,11 +44,10 @@ func (c *Client) Config() *tls.Config {
 	return c.current
 }
 
-// ClientConfig reads the options as a client does: it trusts the trust store, or the
-// system's CAs if there is none, and shows the key store's certificate if there is one.
-// Without verifyHost (an empty ssl.endpoint.identification.algorithm) a broker's
-// certificate only has to come from a trusted authority, and may name any host. Unlike Java, Go
-// ignores a host name in the CN: certificates need subject alternative names.
+// ClientConfig builds the TLS settings for an outgoing connection. The client trusts the CAs in the trust store, or the
+// system's CAs if there is no trust store. If there is a key store, the client presents its certificate. Without verifyHost
+// (an empty ssl.endpoint.identification.algorithm) a broker's certificate only has to come from a trusted authority, and may
+// name any host. Unlike Java, Go ignores a host name in the CN: certificates need subject alternative names.
 func ClientConfig(o Options, verifyHost bool) (config *tls.Config, warnings []string, err error) {
 	truststore, err := o.readTruststore()
 	if err != nil {
@@ -65,7 +64,7 @@ func ClientConfig(o Options, verifyHost bool) (config *tls.Config, warnings []st
 		}
 		m.keys, m.warnings = keystore.Keys, keystore.Skipped
 	}
-	var pool *x509.CertPool // nil: the system's
+	var pool *x509.CertPool // nil means the system's CAs
 	if truststore != nil {
 		pool = x509.NewCertPool()
 		m.warnings = append(m.warnings, truststore.warnings()...)

@@ -35,7 +35,7 @@ type DevCertificate struct {
 // PEMPair is a key with its certificate chain. The two fields are suitable for ssl.keystore.key and
 // ssl.keystore.certificate.chain, or, concatenated, for a PEM key store.
 type PEMPair struct {
-	Key   []byte // PKCS#8
+	Key   []byte // the private key, in PKCS#8 format
 	Chain []byte // the certificate, then the CA's
 }
 

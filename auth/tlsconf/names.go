@@ -17,9 +17,9 @@ var protocols = []protocolVersion{
 	{"TLSv1", tls.VersionTLS10}, {"TLSv1.1", tls.VersionTLS11}, {"TLSv1.2", tls.VersionTLS12}, {"TLSv1.3", tls.VersionTLS13},
 }
 
-// versionsOf turns ssl.enabled.protocols, with ssl.protocol as the upper limit, into Go's range of
-// versions. Versions that do not fit into one range are left out with a warning. If none is left,
-// it returns an error.
+// versionsOf turns ssl.enabled.protocols, with ssl.protocol as the upper limit, into Go's range of versions. A range cannot
+// have gaps, so enabled versions that are older than a gap are left out with a warning. If none is left, it returns an
+// error.
 func versionsOf(enabled []string, protocol string) (lowest, highest uint16, warnings []string, err error) {
 	if len(enabled) == 0 {
 		enabled = []string{"TLSv1.2", "TLSv1.3"}

@@ -206,8 +206,8 @@ func (o *Options) load() (*material, error) {
 	return m, nil
 }
 
-// mismatch reports whether a store is of another format than configured. Java reads JKS and
-// PKCS12 under either name.
+// mismatch reports whether a store's actual format differs from its configured type. Mixing up JKS and PKCS12 is not a
+// mismatch, because Java reads both formats with either type.
 func mismatch(configured string, found Format) bool {
 	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isFormat(configured) || strings.EqualFold(configured, string(PEM)))
 }

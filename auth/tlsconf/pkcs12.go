@@ -137,12 +137,12 @@ func (m *macData) check(data []byte, password string) error {
 	return checkMAC(newHash, key, data, m.Digest.Digest)
 }
 
-// pkcs12Reader gathers what is in the bags of a store.
+// pkcs12Reader collects the keys and certificates of a store. PKCS#12 calls each such entry a bag.
 type pkcs12Reader struct {
 	passwords Passwords
 	out       Store // the result so far; keys are added at the end
 	keys      []bagKey
-	certs     []bagCert // trusted or not
+	certs     []bagCert // all readable certificates, trusted or not
 }
 
 type bagKey struct {

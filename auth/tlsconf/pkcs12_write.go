@@ -50,7 +50,7 @@ func (p PEMPair) PKCS12(alias, password string) ([]byte, error) {
 	return sealPKCS12(password, []safeBag{{oidShroudedKeyBag, explicit(shrouded), attributes}}, certs)
 }
 
-// TruststorePKCS12 returns certificates in PEM as a trust store for Java.
+// TruststorePKCS12 converts a single PEM certificate to a PKCS#12 trust store that Java can read.
 func TruststorePKCS12(certificates []byte, alias, password string) ([]byte, error) {
 	content, err := parsePEM(certificates, Passwords{})
 	if err != nil {
@@ -66,7 +66,7 @@ func TruststorePKCS12(certificates []byte, alias, password string) ([]byte, erro
 	return sealPKCS12(password, []safeBag{trustedBag(chain[0].Raw, alias)})
 }
 
-// der encodes a value of this package, which cannot fail.
+// der returns the DER encoding of v. It panics on an error, which cannot occur for the values that this package passes.
 func der(v any) []byte {
 	b, err := asn1.Marshal(v)
 	if err != nil {

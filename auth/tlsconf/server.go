@@ -37,12 +37,13 @@ func NewServer(options Options) (*Server, error) {
 	return s, nil
 }
 
-// Config returns settings for tls.Server that follow every reload.
+// Config returns settings for tls.Server. They stay valid across reloads: each handshake uses the files that were loaded
+// last.
 func (s *Server) Config() *tls.Config {
 	return &tls.Config{
 		GetConfigForClient:     func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current.Load().config, nil },
 		SessionTicketsDisabled: true,
-		MinVersion:             tls.VersionTLS12, // never used: every client gets a config of its own
+		MinVersion:             tls.VersionTLS12, // has no effect: each handshake uses the result of GetConfigForClient
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// storeMaxBytes is far above any store; a system's whole set of CAs takes 200 KiB.
+// storeMaxBytes limits the size of a store. Real stores are much smaller: a system's whole set of CAs takes 200 KiB.
 const storeMaxBytes = 16 << 20
 
 // Format is the format of a store.

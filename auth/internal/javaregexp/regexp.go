@@ -10,7 +10,7 @@ import (
 // Regexp is a java.util.regex pattern that has the same meaning in RE2.
 type Regexp struct {
 	pattern string // translated for RE2
-	text    string // as it was written
+	text    string // the Java pattern, as it was written
 	folds   bool   // part of the pattern is case-insensitive
 	find    *regexp.Regexp
 	full    *regexp.Regexp // the same pattern, anchored with \A and \z
@@ -81,8 +81,8 @@ func (r *Regexp) ReplaceAll(s string, with Replacement) string {
 
 // emptyAt reports whether the match that begins at pos is an empty one.
 func (r *Regexp) emptyAt(s string, pos int) bool {
-	// The part before pos is spelled out, so that anchors and word boundaries in the pattern
-	// see where they are.
+	// Put the text before pos in front of the pattern as a literal. Matching against s[pos:] instead would make anchors and
+	// word boundaries treat pos as the start of the text.
 	at, err := regexp.Compile(`\A` + regexp.QuoteMeta(s[:pos]) + `(?:` + r.pattern + `)`)
 	if err != nil {
 		return false

@@ -12,7 +12,7 @@ type Replacement struct{ parts []replacementPart }
 
 type replacementPart struct {
 	literal string
-	group   int // -1: literal
+	group   int // number of the group to insert, or -1 if this part is literal text
 }
 
 // Replacement parses a replacement for matches of r. It returns the errors that Java finds only when
