@@ -9,11 +9,11 @@ import (
 
 // ACLUser is a Broker that tracks which ACLs have been used in an authorization decision.
 type ACLUser interface {
-	// UnusedACLs returns the ACLs that have not decided any request since the broker has known them.
+	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
 	UnusedACLs() []*acl.Binding
 }
 
-// unusedACL is an ACL in the output, with the words of Kafka's tools.
+// unusedACL is the JSON form of an ACL. Its values are spelled as in Kafka's command-line tools.
 type unusedACL struct {
 	ResourceType string `json:"resourceType"`
 	ResourceName string `json:"resourceName"`

@@ -27,11 +27,11 @@ type connections struct {
 type connection struct {
 	net.Conn
 	of     *connections
-	client netip.Addr // see auth.NetworkOf
+	client netip.Addr // the client's address or, for IPv6, its /64 network; see auth.NetworkOf
 
 	// Guarded by connections.mu.
-	requests  int       // in progress
-	idleSince time.Time // only valid while there are no requests
+	requests  int       // number of requests in progress
+	idleSince time.Time // when the connection became idle; valid only while no request is in progress
 }
 
 func limit(l net.Listener) *connections {
@@ -58,8 +58,8 @@ func (l *connections) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// surplusLocked returns the connection to close; nil if all have a request in progress. That is rare, because
-// maxRequests is lower than maxConnections: only probes can add to it.
+// surplusLocked returns the connection to close; nil if all have a request in progress. That is rare: at most maxRequests
+// requests run at a time, not counting health probes, and that limit is lower than maxConnections.
 func (l *connections) surplusLocked() (surplus *connection) {
 	of := map[netip.Addr]int{}
 	for c := range l.open {

@@ -22,7 +22,7 @@ const (
 	idleTimeout    = time.Minute
 	answerTimeout  = 30 * time.Second // for all responses except profiles, whose duration the request chooses
 	maxHeaderBytes = 16 << 10
-	maxRequests    = 16 // at a time; further ones get status 503
+	maxRequests    = 16 // requests served at a time; further ones get status 503
 )
 
 // Broker is what the port reports on. Before SetBroker the process counts as alive, but not as ready.
@@ -40,7 +40,7 @@ type Broker interface {
 // Options of a Server. Address is required.
 type Options struct {
 	Address string       // host:port; port 0 takes a free one
-	Version string       // of the program
+	Version string       // version of this program
 	Logger  *slog.Logger // default: discard
 }
 
@@ -49,7 +49,7 @@ type Server struct {
 	listener net.Listener
 	server   *http.Server
 	version  string
-	host     string // as configured
+	host     string // host part of Options.Address
 	loopback bool   // only this machine reaches the port
 	started  time.Time
 	broker   atomic.Pointer[Broker]
@@ -100,7 +100,7 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 // SetBroker makes the port report on b from now on.
 func (s *Server) SetBroker(b Broker) { s.broker.Store(&b) }
 
-// SetForming makes /readyz succeed for half a minute, or until there is a broker. It is called while this node waits for
+// SetForming makes /readyz succeed for half a minute, or until SetBroker is called. It is called while this node waits for
 // other nodes in order to form a new cluster. Without it a rollout could deadlock: Kubernetes replaces a misconfigured pod
 // only when the pods it has already replaced are ready, and those are waiting for that very pod.
 func (s *Server) SetForming() { s.forming.Store(time.Now().UnixNano()) }
@@ -184,9 +184,10 @@ func isPublic(path string) bool {
 	return path == "/" || path == "/metrics" || path == "/livez" || path == "/readyz"
 }
 
-// isAddressed reports whether the request was meant for this server. A page of another site can make its own name
-// resolve to this machine, so only known names are accepted. If other machines can reach the port, it may have names
-// that it does not know, such as that of a Kubernetes service; then metrics and probes are served under any name.
+// isAddressed reports whether the request was meant for this server. It accepts only known names in the Host header, because
+// a hostile web page can make its own host name resolve to this machine (DNS rebinding). There is one exception. A port that
+// other machines can reach may have names that the server does not know, such as that of a Kubernetes service. On such a
+// port, metrics and probes are served under any name.
 func (s *Server) isAddressed(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return false
@@ -212,7 +213,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	}
 	own, err := os.Hostname()
 	own = strings.ToLower(own)
-	return err == nil && own != "" && host == own // not with a domain appended: any site could own that name
+	return err == nil && own != "" && host == own // exact match only: anyone could own the name <hostname>.<domain>
 }
 
 func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
