@@ -5,30 +5,32 @@ import (
 	"time"
 )
 
-// Some events change nothing, and a client needs no right to cause them: logins, and requests of an API to which the
-// client has no right. Each client has an allowance for each kind of them. Events beyond it are counted, and the last one
-// is written with the count after Options.Every.
+// A client needs no permission to cause some events: logins, and requests to an API that it may not use. So that such events
+// cannot fill the disk, each client has a rate limit for each kind of them, called its allowance. It works like a token
+// bucket. Events over the limit are only counted. After Options.Every, the last of them is written together with the count.
 const (
-	allowanceEvents = 256         // at once
-	allowanceRefill = time.Second // for each further event
-	eventBytes      = 1 << 10     // an event with long names counts once more for so many bytes
+	allowanceEvents = 256         // size of the bucket: how many events a client may cause in a burst
+	allowanceRefill = time.Second // time in which the bucket regains room for one event
+	eventBytes      = 1 << 10     // a large event costs one extra event per this many bytes of names
 )
 
 // ErrTooMany says that an event was not written because its client has used up its allowance.
 var ErrTooMany = errors.New("too many unauthorized requests from this client for the audit log")
 
-// source is a client, and a kind of event for which it has an allowance.
+// source is the key of an allowance. It identifies a client and a kind of event.
 type source struct {
 	principal string
-	network   string // empty if the principal has used up its places: all its other networks then share one allowance
-	previous  string
-	kind      string // one of few: an API or a mechanism
+	// network is the client's address; see networkOf. Once a principal has allowances for too many addresses, its further
+	// addresses share one allowance, for which network is empty.
+	network  string
+	previous string
+	kind     string // the API or the SASL mechanism; there are only a few values
 }
 
 type allowance struct {
-	whole   time.Time // when it is whole again
-	leftOut int64     // events since the last summary
-	last    Event     // of those, without its changes
+	whole   time.Time // when the allowance will be fully refilled
+	leftOut int64     // number of events that were not written since the last summary
+	last    Event     // the last event that was not written, without its Changes
 }
 
 // admit reports whether an event is within the allowance of its client. Otherwise it counts the event.
@@ -55,7 +57,8 @@ func (l *Log) admit(e *Event) bool {
 	return false
 }
 
-// allowanceLocked finds or creates the allowance of a source. Allowances that are whole are forgotten.
+// allowanceLocked finds or creates the allowance of a source. It also periodically deletes allowances that are fully
+// refilled.
 func (l *Log) allowanceLocked(s source, now time.Time) *allowance {
 	if now.Sub(l.looked) >= l.opts.Every {
 		l.looked = now
@@ -77,8 +80,8 @@ func (l *Log) allowanceLocked(s source, now time.Time) *allowance {
 	return l.allowances[s]
 }
 
-// Summarize writes the counts of events that were left out because of their clients' allowances. The log calls it
-// itself; its owner calls it before the sinks stop.
+// Summarize writes the counts of events that were left out because of their clients' allowances. A timer calls it
+// automatically. The owner of the Log should also call it before stopping the sinks, so that the last counts are not lost.
 func (l *Log) Summarize() {
 	if !l.Enabled() {
 		return

@@ -17,7 +17,7 @@ type Outcome string
 
 // The outcomes.
 const (
-	Begun     Outcome = "begun" // about to be done; written first if the log fails closed
+	Begun     Outcome = "begun" // the request is about to be carried out; written only with Options.FailClosed
 	Succeeded Outcome = "succeeded"
 	Failed    Outcome = "failed"
 	Denied    Outcome = "denied"
@@ -48,7 +48,7 @@ type Event struct {
 
 	// The decision and its reason.
 	Rule   string `json:"rule,omitempty"`
-	Grant  string `json:"grant,omitempty"` // the command that would allow it
+	Grant  string `json:"grant,omitempty"` // the command that would allow the refused request
 	DryRun bool   `json:"dryRun,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
@@ -56,14 +56,14 @@ type Event struct {
 	// Repeated is the number of similar events that were not written since the last one that was.
 	Repeated int64 `json:"repeated,omitempty"`
 
-	// NoRight says that the client has no right with which a request of this API could change anything. The number of
-	// such events is bounded.
+	// NoRight is true if the client lacks every permission that a request of this API needs in order to change anything. The
+	// Log rate-limits such events.
 	NoRight bool `json:"-"`
 }
 
 // Change is one thing that an administrative request names.
 type Change struct {
 	Resource string `json:"resource"`
-	What     string `json:"what,omitempty"` // e.g. retention.ms=1000; secrets as [redacted]
+	What     string `json:"what,omitempty"` // the change, e.g. retention.ms=1000; secrets appear as [redacted]
 	Error    string `json:"error,omitempty"`
 }

@@ -50,7 +50,8 @@ func endsTorn(path string) bool {
 	return err == nil && last[0] != '\n'
 }
 
-// rotateCheck is how long lines may still go to a file that was moved away.
+// rotateCheck is how often File checks whether its file was moved away. Until the next check, lines still go to the moved
+// file.
 const rotateCheck = time.Second
 
 // Write implements Sink.

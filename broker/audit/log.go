@@ -30,9 +30,9 @@ type Options struct {
 	// do what it wanted to record. Otherwise a failure is only logged and counted.
 	FailClosed bool
 	Node       int32
-	Every      time.Duration    // at most one of several similar refusals is written in this time; 10 s
-	Now        func() time.Time // time.Now
-	Logger     *slog.Logger     // discards
+	Every      time.Duration    // similar refusals are written at most once per this interval; default: 10 s
+	Now        func() time.Time // default: time.Now
+	Logger     *slog.Logger     // default: log output is discarded
 }
 
 // Log writes events to sinks.
@@ -46,9 +46,9 @@ type Log struct {
 
 	mu         sync.Mutex
 	allowances map[source]*allowance
-	places     places.Places[string] // shares out the allowances that have a network among principals
+	places     places.Places[string] // limits how many per-address entries each principal has in allowances
 	looked     time.Time             // when allowances was last searched for entries to forget
-	summary    *time.Timer           // runs while events are left out
+	summary    *time.Timer           // calls Summarize; nil while there are no omitted events to report
 }
 
 // mostLines is how many different refusals of one client are tracked; see Repeats.Most.
@@ -74,8 +74,8 @@ func (l *Log) FailClosed() bool { return l.Enabled() && l.opts.FailClosed }
 // storePatience is how long Record waits for sinks that store a line at another node.
 const storePatience = 10 * time.Second
 
-// Record writes the event to every sink. If the log fails closed, it returns when all have stored it, or with the error of
-// one. Use Note for an event on which nothing depends.
+// Record writes the event to every sink. With Options.FailClosed, it waits until all sinks have stored the event, and
+// returns an error if any of them fails. Use Note if the caller continues whether or not the event is stored.
 func (l *Log) Record(e Event) error {
 	if !l.FailClosed() {
 		l.Note(e)
@@ -103,24 +103,26 @@ func (l *Log) Note(e Event) {
 	}
 }
 
-// write writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed authentications
-// are written only once in Options.Every, with a count of the others. Of those that come from one address and differ only in
-// their reason, the first few are written too. Logins and events with NoRight are written within their client's allowance.
+// write writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed
+// authentications are written only once per Options.Every, with a count of the omitted ones. If such events come from one
+// address and differ only in their reason, the first few different reasons are written too. Successful logins and events
+// with NoRight are written only within their client's rate limit; see [allowance].
 func (l *Log) write(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
 	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.admit(&e) {
 		switch {
 		case e.Outcome == Begun:
-			stored(ErrTooMany) // a right may be granted before the request is handled, so it must not go on
+			stored(ErrTooMany) // stop the request: if the client gained a permission now, its change would go unrecorded
 		case l.broken.Load():
-			stored(errors.New("the last event could not be written")) // so the count would be lost too
+			stored(errors.New("the last event could not be written")) // the summary of this event would probably be lost too
 		default:
 			stored(nil)
 		}
 		return
 	}
 	if e.Kind == Authorization || e.Kind == Authentication && e.Outcome == Failed {
-		// The reason of a failed authentication names the user that was tried.
+		// The reason of a failed authentication contains the user name that was tried. Passing it as the variant gets
+		// attempts with different user names written too.
 		skipped, ok := l.repeats.SayVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), e.Peer+" "+e.Resource, e.Reason, e.Time)
 		if !ok {
 			stored(nil)

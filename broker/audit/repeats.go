@@ -10,46 +10,48 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/places"
 )
 
-// Repeats limits repeated log lines: it lets the same line pass once in Every, with the number of lines left out since
-// the last one. Its memory is bounded and shared out among clients. If a client has used up its share, all its further
-// lines of one kind count as the same line. The zero value lets every line pass.
+// Repeats rate-limits repeated log lines. It lets the same line pass at most once per the interval Every, and reports how
+// many repetitions were omitted since the last one. It tracks a bounded number of lines, and each client gets a share of
+// that number. If a client has used up its share, all its further lines of one kind count as the same line. The zero value
+// lets every line pass.
 type Repeats struct {
-	Every time.Duration // the least time between two writings of the same line
-	Most  int           // how many different lines of one client are tracked; twice as many of all clients together
+	Every time.Duration // minimum time before the same line is written again
+	Most  int           // limit on the different lines tracked per client; the limit for all clients is twice as high
 
 	mu     sync.Mutex
 	seen   map[line]*repeated
-	places places.Places[string] // shares out the entries of seen, except those whose detail is other
+	places places.Places[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
 	looked time.Time             // when seen was last searched for entries to forget
 
 	seed  maphash.Seed
-	since time.Time // the beginning of the interval that told counts in
-	told  int       // how many variants were written in the interval in addition to the regular lines
+	since time.Time // start of the current interval; the next field is reset when a new one starts
+	told  int       // number of extra variants (see SayVariant) written in the current interval
 }
 
 // line identifies a log line: lines with the same fields count as repetitions.
 type line struct {
 	client string // the client that caused the line; empty if the broker did
-	kind   string // one of few, such as an API
+	kind   string // category of the line, such as an API name; there are only a few values
 	detail string // what the client has named, such as a topic
 }
 
 type repeated struct {
 	last     time.Time
 	skipped  int64
-	variants [mostVariants]uint64 // hashes of the variants written since last
+	variants [mostVariants]uint64 // hashes of the variants written since the time in the field last
 	told     int
 }
 
-// mostVariants is how many variants of one line are written between two regular writings of it. Variants differ only in
-// what is not part of the line, such as the user name of a failed login. All lines together get Repeats.Most additional
-// variants in that time.
+// mostVariants limits how many variants of one line are written per Repeats.Every. Variants have the same [line] but differ
+// in some other detail, such as the user name of a failed login. Across all lines, at most Repeats.Most extra variants are
+// written per interval.
 const mostVariants = 16
 
-// maxDetailBytes is the length above which an entry has a digest of its detail.
+// maxDetailBytes limits the size of an entry: a longer detail is replaced by its digest.
 const maxDetailBytes = 512
 
-// other is the detail of the entry that collects the lines without an entry of their own. No caller passes it.
+// other is the detail of a catch-all entry, which counts the lines for which there is no room for a separate entry. No
+// caller passes this value as a detail.
 const other = "\xff"
 
 // Say reports whether to write a line now, and how many repetitions were left out since the last one that was written.
@@ -87,9 +89,9 @@ func (r *Repeats) sayLocked(l line, now time.Time) (own *repeated, skipped int64
 	return own, skipped, true
 }
 
-// entryLocked finds or creates the entry of a line. If the client has no place for another entry, entryLocked changes l
-// to the line that collects the client's other lines of the kind, or those of all clients if there are too many of these
-// too.
+// entryLocked finds or creates the entry of a line. If the client has used up its share of entries, entryLocked changes l to
+// the catch-all line for that client and kind. If there are too many entries even for that, it changes l to a single
+// catch-all line for all clients.
 func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
 	if e := r.seen[*l]; e != nil {
 		return e
@@ -97,7 +99,7 @@ func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
 	if r.seen == nil {
 		r.seen, r.places.Most = map[line]*repeated{}, r.Most
 	}
-	if len(r.seen) >= r.Most && now.Sub(r.looked) >= r.Every/10 { // not for each line of a flood
+	if len(r.seen) >= r.Most && now.Sub(r.looked) >= r.Every/10 { // scan only occasionally, not for each line of a flood
 		r.looked = now
 		r.forgetLocked(now)
 	}
@@ -115,8 +117,9 @@ func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
 	return e
 }
 
-// SayVariant is Say for lines that come in variants, such as failed logins from one address with different user names.
-// Besides the regular writings it lets the first few variants pass that have not been written yet.
+// SayVariant is Say for lines that come in variants, such as failed logins from one address with different user names. Where
+// Say would suppress the line as a repetition, SayVariant still lets it pass if its variant is new, up to mostVariants per
+// interval.
 func (r *Repeats) SayVariant(client, kind, detail, variant string, now time.Time) (skipped int64, ok bool) {
 	if r.Every <= 0 {
 		return 0, true
@@ -140,7 +143,7 @@ func (r *Repeats) SayVariant(client, kind, detail, variant string, now time.Time
 	case slices.Contains(e.variants[:e.told], hash) || e.told == mostVariants || r.told >= r.Most:
 		return skipped, false
 	default:
-		e.skipped-- // it is written
+		e.skipped-- // sayLocked counted the line as skipped, but it is written after all
 		r.told++
 	}
 	e.variants[e.told] = hash
