@@ -11,9 +11,9 @@
 // The option "as=2.8" gives the broker the APIs and versions of that release of Apache Kafka, and
 // "brokers=3" makes it the first of a cluster.
 //
-// All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes
-// requests fail, [Broker.Cause] makes a leader change or a disk full, [Broker.Advance] moves the clock,
-// and [Broker.Reset] gives an empty broker on the same port.
+// All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes requests fail,
+// [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and
+// [Broker.Reset] gives an empty broker on the same port.
 //
 // The program's command test-broker does the same for tests in other languages, see docs/testing.md.
 package brokertest
@@ -51,11 +51,11 @@ type Broker struct {
 
 	server  atomic.Pointer[server.Server] // keeps the most recent server while the broker is stopped
 	stopped atomic.Bool
-	lagging atomic.Bool // its followers' fetches are refused, see ReplicasOutOfSync
+	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
 
 	// To access the fields below, call Broker.lock or hold cluster.changing exclusively.
 	mu    sync.Mutex
-	ports []string // options with the listeners' ports, which a restart keeps
+	ports []string // configuration overrides that make a restart use the same ports
 	held  []func() // functions that release the ports reserved while the broker is stopped
 }
 
@@ -158,8 +158,8 @@ func (b *Broker) fail(err error) {
 	b.t.Fatal(err)
 }
 
-// Address returns host:port of a listener: the one with the given name, or the first one in the configuration. HTTP and
-// HTTPS are those of barnabas.http.listeners, all others are for Kafka clients.
+// Address returns host:port of a listener: the one with the given name, or the first one in the configuration. The names
+// HTTP and HTTPS refer to the listeners of barnabas.http.listeners.
 func (b *Broker) Address(listener ...string) string {
 	if len(listener) > 0 {
 		if address := b.Broker().HTTPAddress(listener[0]); address != "" {
@@ -207,7 +207,7 @@ func (b *Broker) lock() (unlock func()) {
 
 // halt stops the broker, and keeps its ports for resume.
 func (b *Broker) halt() error {
-	var bound []string // addresses
+	var bound []string // the addresses that the broker listens on
 	entry := func(l config.Listener, address string) string {
 		port := strconv.Itoa(l.Port)
 		if address != "" { // empty for the controller listener, which the broker does not own
@@ -284,7 +284,7 @@ func (b *Broker) RemoveRules(ids ...int) {
 	}
 }
 
-// Stop stops the broker cleanly. The end of the test does too.
+// Stop stops the broker cleanly. A broker that is still running when the test ends is stopped automatically.
 func (b *Broker) Stop() {
 	defer b.lock()()
 	if err := b.stop(); err != nil && b.t != nil {

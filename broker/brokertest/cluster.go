@@ -26,7 +26,7 @@ const awaitTimeout = 2 * time.Minute
 // cluster is the state that the brokers of a test share. A single broker has one too.
 type cluster struct {
 	// Constant after open.
-	t       testing.TB // nil if Open started it
+	t       testing.TB // nil if the cluster was started by Open
 	dir     *temporary // removed by close
 	brokers []*Broker
 	release *release // the Kafka release whose API versions are offered; nil for our own
@@ -43,9 +43,9 @@ type cluster struct {
 // maxBrokers is the limit for the option "brokers". Every broker is a voter.
 const maxBrokers = 9
 
-// StartCluster starts a cluster of brokers with the ids 1 to count, and returns when all of them serve clients and know each other. Options
-// are as for [Start], but a relative path in log.dirs is below a directory of each broker. Topics get one replica on
-// each broker, three at most.
+// StartCluster starts a cluster of brokers with the ids 1 to count, and returns when all of them serve clients and know each
+// other. Options are as for [Start], but a relative path in log.dirs is resolved against each broker's own directory. Topics
+// get one replica on each broker, three at most.
 func StartCluster(t testing.TB, count int, options ...string) []*Broker {
 	t.Helper()
 	return start(t, count, options)
@@ -136,7 +136,7 @@ func clusterOptions(dir string, count int, options []string) ([][]string, error)
 // each calls f for all brokers at the same time.
 func (c *cluster) each(f func(*Broker) error) error {
 	if len(c.brokers) == 1 {
-		return f(c.brokers[0]) // a new goroutine would have to grow its stack first
+		return f(c.brokers[0]) // call directly, which is faster than growing the stack of a new goroutine
 	}
 	errs := make([]error, len(c.brokers))
 	var wg sync.WaitGroup
@@ -227,7 +227,7 @@ func until(ctx context.Context, f func() error) error {
 	}
 }
 
-// below returns options with the relative paths of log.dirs below dir.
+// below returns the options with each relative path in log.dirs resolved against dir.
 func below(dir string, options []string) []string {
 	for i, option := range options {
 		if paths, ok := strings.CutPrefix(option, "log.dirs="); ok {

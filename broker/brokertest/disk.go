@@ -22,8 +22,8 @@ func (d *disk) Usage(name string) (total, usable int64, err error) {
 	return d.OS.Usage(name)
 }
 
-// OpenFile implements [log.FS]. O_NONBLOCK has no effect on a regular file. Without it, package os sets the flag and clears
-// it again, which takes four system calls.
+// OpenFile implements [log.FS]. It passes O_NONBLOCK only to save time. The flag has no effect on a regular file, but
+// without it package os spends four system calls on setting the flag and clearing it again.
 func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (log.File, error) {
 	f, err := d.OS.OpenFile(name, flag|syscall.O_NONBLOCK, perm)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 // EventKind says what happens in an [Event].
 type EventKind string
 
-// The kinds of events, and the fields of [Event] that each takes. Those with a leader, a coordinator or replicas need a
-// cluster.
+// The kinds of events, and the fields of [Event] that each takes. Events that move a leader or a coordinator, or that affect
+// replication, need more than one broker.
 const (
 	// NewLeader makes another in-sync replica the preferred leader of Event.Partition of Event.Topic, and elects it. If
 	// Event.Broker is set, that broker becomes the leader.

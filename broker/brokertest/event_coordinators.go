@@ -54,7 +54,7 @@ func (c *cluster) moveCoordinator(ctx context.Context, e Event) (int32, error) {
 // member is a member of a group of any kind.
 type member struct {
 	id, clientID string
-	leave        kmsg.Request // nil for the classic protocol
+	leave        kmsg.Request // the request with which the member leaves; nil for the classic protocol
 }
 
 // expireSessions makes members leave by sending leave requests on their behalf. For the group, this has the same effect as
@@ -99,7 +99,8 @@ func (c *cluster) expireSessions(ctx context.Context, e Event) (int32, error) {
 // leaveEpoch is the member epoch of a heartbeat by which a member leaves.
 const leaveEpoch = -1
 
-// membersOf asks a coordinator for the members of a group. Each request finds only groups of its own kind.
+// membersOf asks a coordinator for the members of a group. It tries the describe request of each kind of group in turn,
+// because each request finds only groups of its own kind.
 func membersOf(ctx context.Context, at *kgo.Broker, group string) (members []member, err error) {
 	groups := []string{group}
 	for _, describe := range []kmsg.Request{&kmsg.ConsumerGroupDescribeRequest{Groups: groups}, &kmsg.DescribeGroupsRequest{Groups: groups},
@@ -160,7 +161,7 @@ func (c *cluster) fenceProducer(ctx context.Context, e Event) (int32, error) {
 		transactions.InitProducerID(ctx, e.TransactionalID, d.TimeoutMs, txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
 		select {
 		case code := <-done:
-			if code != protocol.None { // CONCURRENT_TRANSACTIONS, until the open transaction is aborted
+			if code != protocol.None { // retry: the code is CONCURRENT_TRANSACTIONS until the open transaction is aborted
 				return code
 			}
 			return nil
@@ -182,7 +183,7 @@ func (c *cluster) abortTransaction(ctx context.Context, e Event) (int32, error) 
 	err = until(ctx, func() error {
 		ended, _ = transactions.Describe(e.TransactionalID)
 		if ended.State == txn.Ongoing && ended.Producer == open.Producer {
-			transactions.TimeOut(e.TransactionalID) // it has no effect while a partition is being added
+			transactions.TimeOut(e.TransactionalID) // repeated, because it has no effect while a partition is being added
 		} else if ended.State != txn.PrepareAbort {
 			return nil
 		}

@@ -10,8 +10,8 @@ import (
 // partInterval is the shortest time between two pieces of a slow answer.
 const partInterval = 10 * time.Millisecond
 
-// sendInParts sends half of an intercepted answer, or all of it slowly. The parameter kept is nil if requests are not
-// recorded.
+// sendInParts sends half of an intercepted answer, or all of it slowly. The parameter kept is the request's entry in the
+// recording, or nil if recording is off.
 func (a *activeRule) sendInParts(r *server.Request, kept *recorded) {
 	answer, err := wholeAnswer(r)
 	r.DropAnswer()

@@ -20,7 +20,8 @@ type release struct {
 	major, minor int
 }
 
-// lastOfSeries is the release that a short name stands for. Releases before 1.0 have three numbers.
+// lastOfSeries expands a two-part version before 1.0, such as 0.10, to the last release of that series. Before 1.0, releases
+// had three-part numbers.
 var lastOfSeries = map[string]string{"0.8": "0.8.2", "0.9": "0.9.0", "0.10": "0.10.2", "0.11": "0.11.0"}
 
 // releaseOption separates the option "as=2.8" from the configuration. It returns nil if there is none.
@@ -68,7 +69,7 @@ func (r *release) versionsOf(key int16) (low, high int16, ok bool) {
 func (r *release) handler(req *server.Request, handle func(*server.Request)) func(*server.Request) {
 	low, high, ok := r.versionsOf(req.Key)
 	if req.Key == protocol.KeyProduce && r.since(4, 0) {
-		low = 3 // lower versions are listed for the sake of librdkafka, and refused
+		low = 3 // Kafka 4 advertises lower versions, because librdkafka needs that, but refuses them
 	}
 	switch {
 	case ok && req.Key == protocol.KeyAPIVersions:
@@ -86,7 +87,7 @@ func (r *release) answerAPIVersions(req *server.Request) {
 	version := req.Version
 	if version > high && req.Conn.Authenticated() { // before authenticating, a client may send ApiVersions only once
 		version, resp.ErrorCode = 0, protocol.ErrUnsupportedVersion
-		if r.since(2, 4) { // KIP-511; clients of earlier brokers go on with version 0
+		if r.since(2, 4) { // KIP-511; earlier releases send no range, and clients fall back to version 0
 			resp.APIs = []protocol.APIVersionRange{{Key: protocol.KeyAPIVersions, Max: high}}
 		}
 	} else {

@@ -28,10 +28,10 @@ const (
 type Request struct {
 	Time     time.Time     // when the broker began to handle it
 	Broker   int32         // id of that broker
-	ClientID string        // of the client
-	API      string        // Kafka's name, such as "Produce"
-	Version  int16         // of the API
-	Message  string        // its fields, without those that are 0 or empty
+	ClientID string        // client id in the request header
+	API      string        // Kafka's name for the API, such as "Produce"
+	Version  int16         // version of the request
+	Message  string        // the fields of the request, without those that are 0 or empty
 	Answer   string        // the fields of the answer; "" if there was none
 	Took     time.Duration // time until the answer was ready; 0 if there was none
 	Rule     int           // id of the rule that applied; 0 if none did
@@ -80,7 +80,7 @@ type recorded struct {
 type message struct {
 	bytes   []byte // nil if there were more than keptBytes
 	size    int
-	records []server.Attachment // of an answer: what was sent from log files
+	records []server.Attachment // for an answer, the parts that were sent directly from log files
 }
 
 // recorder keeps the newest requests of each client.
@@ -121,7 +121,7 @@ func (rec *recorder) begin(r *server.Request) *recorded {
 	return k
 }
 
-// awaitAnswer keeps the answer of a request before it is sent.
+// awaitAnswer installs a hook that records the request's answer just before it is sent. It does not block.
 func (k *recorded) awaitAnswer(r *server.Request) {
 	r.InterceptAnswer(func() {
 		k.noteAnswer(r)

@@ -26,18 +26,19 @@ import (
 //
 //	b.AddRule(brokertest.Rule{API: "Produce", Topic: "orders", Count: 1, Cut: true, After: true})
 type Rule struct {
-	API         string  `json:"api,omitempty"`         // Kafka's name, such as "Produce"; default: all
+	API         string  `json:"api,omitempty"`         // only this API, such as "Produce"; default: all
 	Topic       string  `json:"topic,omitempty"`       // only requests that name this topic; default: all
 	Partition   *int32  `json:"partition,omitempty"`   // only this partition of Topic, such as new(int32(2)); default: all
-	ClientID    string  `json:"clientId,omitempty"`    // default: all
+	ClientID    string  `json:"clientId,omitempty"`    // only requests with this client id; default: all
 	Principal   string  `json:"principal,omitempty"`   // such as "User:alice" or "User:ANONYMOUS"; default: all
 	Broker      int32   `json:"broker,omitempty"`      // id of the broker that gets the request; default: all
 	Count       int     `json:"count,omitempty"`       // apply to at most this many requests; default: no limit
 	Probability float64 `json:"probability,omitempty"` // chance that the rule applies to a matching request; default: 1
 	Seed        uint64  `json:"seed,omitempty"`        // seed for Probability; the same seed chooses the same requests
 
-	// After lets the request have its effect first: records are written, offsets are committed. Without it the request
-	// has no effect, unless the rule has only a delay, or is one with HalfAnswer or Slow.
+	// After makes the broker carry out the request before it fails it, so records are written and offsets are committed.
+	// Without After, a request that gets Error, Cut or NoAnswer has no effect. With HalfAnswer, Slow or only a Delay, the
+	// request is always carried out.
 	After bool `json:"after,omitempty"`
 
 	// What the client gets instead of the answer: at most one of these five.
@@ -73,7 +74,7 @@ func (r Rule) MarshalJSON() ([]byte, error) {
 	return json.Marshal(written)
 }
 
-// maxDelay is longer than any test.
+// maxDelay limits the delays and timeouts that can be given in JSON. It is longer than any test runs.
 const maxDelay = 24 * time.Hour
 
 // UnmarshalJSON implements [json.Unmarshaler]. Fields that a rule does not have are errors.
@@ -112,7 +113,7 @@ type ActiveRule struct {
 // activeRule is a rule in the form in which requests are compared with it. Applied and random are guarded by rules.mu.
 type activeRule struct {
 	ActiveRule
-	key    int16 // of the API; -1 for all
+	key    int16 // API key that the rule applies to; -1 for all
 	code   protocol.ErrorCode
 	random *rand.Rand
 }
@@ -164,7 +165,7 @@ func newRule(r Rule) (*activeRule, error) {
 	return a, nil
 }
 
-// rules are the rules of one broker.
+// rules holds the active rules, which all brokers of a test cluster share.
 type rules struct {
 	count atomic.Int32 // len(list), so that requests need no lock while there are no rules
 
@@ -249,8 +250,8 @@ func (c *cluster) peer(clientID string) *Broker {
 // brokerOf returns the id of the broker that received a request.
 func brokerOf(r *server.Request) int32 { return request.ClientOf(r).Context.NodeID }
 
-// intercept sees every request before its handler does, and applies the rules. The parameter kept is nil if requests are not
-// recorded.
+// intercept sees every request before its handler does, and applies the rules. The parameter kept is the request's entry in
+// the recording, or nil if recording is off.
 func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept *recorded) {
 	if rs.count.Load() == 0 {
 		handle(r)
@@ -285,7 +286,7 @@ func (rs *rules) intercept(r *server.Request, handle func(*server.Request), kept
 				rule.end(r, message)
 				return
 			}
-			r.Conn.Mute(rule.Rule.Delay) // like Apache Kafka, which reads the next request after the answer
+			r.Conn.Mute(rule.Rule.Delay) // like Apache Kafka, read no further request until the answer is sent
 			time.AfterFunc(rule.Rule.Delay, func() { rule.end(r, message) })
 		})
 		handle(r)

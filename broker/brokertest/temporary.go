@@ -33,8 +33,8 @@ func temporaryParent() string {
 	return os.TempDir()
 }
 
-// cleaned makes a process look for abandoned directories only once. Later scans would keep checking the directories of its
-// own brokers.
+// cleaned ensures that a process scans for abandoned directories only once. Further scans would waste time on the
+// directories of the brokers that this process has started.
 var cleaned sync.Once
 
 func newTemporary() (*temporary, error) {
@@ -54,7 +54,7 @@ func newTemporary() (*temporary, error) {
 	if err == nil {
 		err = platform.LockFile(t.lock)
 	}
-	if errors.Is(err, errors.ErrUnsupported) { // then the directory stays if this process is killed
+	if errors.Is(err, errors.ErrUnsupported) { // without file locks, the directory is left behind if this process is killed
 		err = t.lock.Close()
 		t.lock = nil
 		return t, err
@@ -85,7 +85,7 @@ func removeAbandoned(parent string) {
 	for _, name := range locks {
 		lock, err := os.OpenFile(name, os.O_RDWR, 0)
 		if err != nil {
-			continue // another user's, or just removed
+			continue // the directory belongs to another user, or has just been removed
 		}
 		if platform.LockFile(lock) == nil {
 			os.RemoveAll(filepath.Dir(name))

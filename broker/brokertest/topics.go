@@ -21,12 +21,12 @@ type Topic struct {
 	Partitions int32             `json:"partitions,omitempty"` // default: num.partitions
 	Replicas   int16             `json:"replicas,omitempty"`   // default: default.replication.factor
 	Configs    map[string]string `json:"configs,omitempty"`
-	Records    []Record          `json:"records,omitempty"` // those of one partition are written in this order
+	Records    []Record          `json:"records,omitempty"` // records of the same partition are written in this order
 }
 
 // Record is a record of a [Topic].
 type Record struct {
-	Key, Value []byte            // nil is null
+	Key, Value []byte            // nil is written as a null key or value
 	Headers    map[string]string // written in the order of their names
 	Partition  *int32            // if nil, chosen by key as Kafka's producer does, or 0 without a key
 	Timestamp  time.Time         // default: the brokers' current time

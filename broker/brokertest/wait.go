@@ -113,7 +113,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 		if err == nil && now == "" {
 			return nil
 		}
-		if ctx.Err() == nil { // after the timeout, the result would only report the timeout
+		if ctx.Err() == nil { // after the timeout, keep the previous result: err would only say that ctx has ended
 			missing = now
 			if err != nil {
 				missing = err.Error()
