@@ -15,7 +15,7 @@ import (
 // Clock runs like the system clock, but is ahead of it by the sum of all calls to Advance. The zero value is ready for use.
 // All methods are safe for concurrent use, and all except Advance may be called on a nil Clock.
 type Clock struct {
-	ahead     atomic.Int64 // nanoseconds; changed with mu held
+	ahead     atomic.Int64 // nanoseconds ahead of the system clock; changed with mu held
 	advancing sync.Mutex   // serializes Advance; lock order: before mu
 
 	mu     sync.Mutex // never held while a timer or a check runs
@@ -119,8 +119,9 @@ func (c *Clock) OnAdvance(interval time.Duration, f func()) (stop func()) {
 	}
 }
 
-// lateness is a divisor that bounds the work of a long Advance. The pause between two runs of a check is its interval or,
-// if that is longer, the time skipped so far divided by lateness. So a year takes a few hundred runs, not millions.
+// lateness bounds the work of a long Advance by running checks less and less often. The gap between two runs of a check is
+// the larger of the check's interval and 1/lateness of the time skipped so far. Skipping a year therefore takes a few
+// hundred runs, not millions.
 const lateness = 32
 
 // Advance moves the clock forward by d. It stops at each timer and each check on the way, in the order of their times,
