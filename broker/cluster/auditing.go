@@ -47,7 +47,7 @@ func (h *Handlers) isPeer(r *server.Request) bool {
 	if !ok || l == nil || r.Session.Listener.Name() != l.Name {
 		return false
 	}
-	id, err := strconv.ParseInt(strings.TrimSuffix(name, "-txn-marker-sender"), 10, 32) // client id of Apache's brokers
+	id, err := strconv.ParseInt(strings.TrimSuffix(name, "-txn-marker-sender"), 10, 32) // Apache's brokers add this suffix
 	return err == nil && int32(id) != h.NodeID && h.Image().Broker(int32(id)) != nil &&
 		h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
@@ -61,7 +61,7 @@ func (h *Handlers) hasNoRight(r *server.Request) bool {
 	for _, right := range h.Rights[r.Key] {
 		switch op := right.Operation; {
 		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
-			// These change nothing without another right.
+			// Ignore these rights: none of them alone lets a client change anything.
 		case right.Resource == acl.ClusterResource:
 			if h.Decide(r, op, acl.Cluster()).Allowed {
 				return false
@@ -107,7 +107,8 @@ func (h *Handlers) AuditEnd(r *server.Request, resp kmsg.Response) {
 			}
 		}
 	}
-	// The request may have removed the rights of its own client, so the answer must show too that nothing was changed.
+	// Events with NoRight may be dropped by the rate limit, so set it only if the answer also shows that nothing changed.
+	// The rights alone do not prove that, because the request may just have removed its own client's rights.
 	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.hasNoRight(r)
 	h.Audit.Note(e)
 }
@@ -229,7 +230,7 @@ func changesOf(msg kmsg.Request) []audit.Change {
 			owner = deref(req.OwnerPrincipalType) + ":" + name
 		}
 		add("DelegationToken", fmt.Sprintf("create for %s, max.lifetime.ms=%d", owner, req.MaxLifetimeMillis))
-	case *kmsg.RenewDelegationTokenRequest: // only the HMAC identifies the token, and that is a secret
+	case *kmsg.RenewDelegationTokenRequest: // the token is not named: the request identifies it only by its secret HMAC
 		add("DelegationToken", fmt.Sprintf("renew for %d ms", req.RenewTimeMillis))
 	case *kmsg.ExpireDelegationTokenRequest:
 		add("DelegationToken", fmt.Sprintf("expire in %d ms", req.ExpiryPeriodMillis))

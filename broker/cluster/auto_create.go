@@ -69,7 +69,7 @@ func (h *Handlers) newTopic(name string) metadata.NewTopic {
 			Configs: []metadata.ConfigEntry{
 				entry("cleanup.policy", "compact"), entry("compression.type", "uncompressed"),
 				entry("segment.bytes", strconv.Itoa(int(c.Transaction.StateLogSegmentBytes))),
-				// A value above the replication factor would make all transactions fail.
+				// Cap min.insync.replicas at the replication factor. A higher value would make all transactions fail.
 				entry("min.insync.replicas", strconv.Itoa(int(min(c.Transaction.StateLogMinISR, int32(factor))))), entry("unclean.leader.election.enable", "false"),
 			}}
 	case metadata.ShareStateTopic:
@@ -80,7 +80,7 @@ func (h *Handlers) newTopic(name string) metadata.NewTopic {
 				entry("min.insync.replicas", strconv.Itoa(int(min(c.ShareState.MinISR, int32(factor))))),
 			}}
 	case metadata.SchemasTopic:
-		if len(c.HTTPListeners) > 0 { // otherwise another schema registry may create it
+		if len(c.HTTPListeners) > 0 { // without our own registry, _schemas is an ordinary topic that another registry may use
 			return metadata.NewTopic{Name: name, Partitions: 1, ReplicationFactor: factor, Configs: []metadata.ConfigEntry{entry("cleanup.policy", "compact")}}
 		}
 	}

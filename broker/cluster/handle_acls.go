@@ -47,7 +47,7 @@ func (h *Handlers) HandleDescribeACLs(r *server.Request) {
 		return
 	}
 	resp.ErrorMessage = new(string) // Apache Kafka sends an empty message on success, not null
-	// Matching returns the ACLs of one pattern next to each other.
+	// The response groups ACLs by resource pattern. Matching sorts them by pattern, so one pass is enough.
 	for _, a := range h.ACLs.Snapshot().Matching(&f) {
 		last := len(resp.Resources) - 1
 		if last < 0 || resp.Resources[last].ResourceName != a.ResourceName ||

@@ -19,7 +19,7 @@ func (h *Handlers) HandleAlterClientQuotas(r *server.Request) {
 	var alterations []metadata.QuotaAlteration
 	for _, e := range req.Entries {
 		var a metadata.QuotaAlteration
-		places := map[string]int{} // index in a.Entity, by type
+		places := map[string]int{} // maps an entity type to its index in a.Entity
 		for _, part := range e.Entity {
 			component := metadata.QuotaComponent{Type: part.Type, Name: part.Name}
 			if i, twice := places[part.Type]; twice {

@@ -198,7 +198,7 @@ func (h *Handlers) activeProducers(r *server.Request, topic string, n int32) ([]
 	partition, err := h.Hosted(topic, n)
 	if err != nil {
 		if h.Image().Topic(topic) != nil {
-			return nil, err // without a message
+			return nil, err // the topic exists, so answer with the error code alone
 		}
 		return nil, &protocol.Error{Code: protocol.ErrUnknownTopicOrPartition, Message: *request.DefaultMessage(protocol.ErrUnknownTopicOrPartition)}
 	}
@@ -425,7 +425,7 @@ func (h *Handlers) HandleUpdateFeatures(r *server.Request) {
 		return
 	}
 	var updates []metadata.FeatureUpdate
-	at := map[string]int{} // index in updates, by feature
+	at := map[string]int{} // maps a feature name to its index in updates
 	for _, u := range req.FeatureUpdates {
 		up := metadata.FeatureUpdate{Name: u.Feature, Level: u.MaxVersionLevel, Upgrade: metadata.FeatureUpgrade(u.UpgradeType)}
 		if r.Version == 0 {

@@ -78,8 +78,8 @@ func (h *Handlers) HandleDescribeConfigs(r *server.Request) {
 	w.Reply()
 }
 
-// describedResource identifies a resource in a request, so that repetitions can be detected. Only this broker's own id gets
-// an answer, so describedResourceOf treats all broker ids as the same resource.
+// describedResource identifies a resource in a request, so that repetitions can be detected. describedResourceOf treats all
+// broker ids as the same resource, because a broker only describes its own settings.
 type describedResource struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -192,7 +192,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	c := metadata.IncrementalAlterConfigs{ValidateOnly: req.ValidateOnly}
 	refused := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
-	altered := make([]bool, len(req.Resources))  // altered on this broker alone, without the store
+	altered := make([]bool, len(req.Resources))  // true for loggers, which are altered locally and not in the store
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
 		if namesKeyTwice(asked.Configs) {
@@ -216,7 +216,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 	var failed error
 	switch {
 	case unknownConfigOp(c.Alterations):
-		// Apache's broker lets an unknown operation pass, and its controller then fails to decode it.
+		// Answer as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
 		failed = protocol.ErrUnknownServerError
 	case len(c.Alterations) > 0:
 		results, failed = h.Metadata.IncrementalAlterConfigs(r.Context(), c)

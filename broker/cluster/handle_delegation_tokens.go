@@ -93,7 +93,8 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 		fail(err, 0)
 		return
 	}
-	// Index the token now, because a renewal may arrive before this broker has applied the metadata change.
+	// Add the token to the lookup by HMAC now, because a renewal may arrive before this broker has applied the metadata
+	// change.
 	h.opts.Tokens.Add(t.ID)
 	if h.Image().DelegationToken(t.ID) == nil {
 		h.opts.Tokens.Remove(t.ID)
@@ -232,8 +233,8 @@ func (h *Handlers) setTokenExpiry(r *server.Request, t *metadata.DelegationToken
 // renew. Other tokens need Describe on the token or DescribeTokens on its owner.
 //
 // The answer has the HMACs, with which a client can log in. With barnabas.delegation.token.hide.hmac, only the owner, the
-// requester and the renewers of a token get its HMAC. In a dry run of the ACLs, other principals get it only if the ACLs
-// allow it.
+// requester and the renewers of a token get its HMAC. A dry run of the ACLs (barnabas.acl.dry.run) never reveals an HMAC
+// that the ACLs would deny.
 func (h *Handlers) HandleDescribeDelegationToken(r *server.Request) {
 	req := r.Msg.(*kmsg.DescribeDelegationTokenRequest)
 	resp := kmsg.NewPtrDescribeDelegationTokenResponse()

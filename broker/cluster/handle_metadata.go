@@ -17,8 +17,8 @@ import (
 // auto.create.topics.enable allows it. Needs Describe on each topic, and Create on the cluster or the topic to create one.
 //
 // The response to the request that creates a topic already names the leader, which Apache Kafka cannot do. Some clients from
-// 2015 would otherwise give up. There is one exception: if a topic of the same name was deleted earlier, the first response
-// (v1 and later) says that the topic does not exist.
+// 2015 give up if that first response has no leader. There is one exception: if a topic of the same name was deleted
+// earlier, the first response (v1 and later) says that the topic does not exist.
 func (h *Handlers) HandleMetadata(r *server.Request) {
 	req := r.Msg.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()

@@ -52,8 +52,8 @@ func (h *Handlers) HandleDescribeQuorum(r *server.Request) {
 		resp.Topics = append(resp.Topics, topic)
 	}
 	if asksRight {
-		// Voters do not use Kafka's protocol among each other, but their addresses show an administrator on which machines
-		// they run.
+		// Add the voters' addresses. Our voters do not replicate the metadata over Kafka's protocol, but their addresses
+		// still show an administrator which machines the voters run on.
 		addresses, name := store.ControllerAddresses(), h.Config().Broker().Metadata.ControllerListener
 		for _, v := range resp.Topics[0].Partitions[0].CurrentVoters {
 			node := kmsg.NewDescribeQuorumResponseNode()

@@ -48,7 +48,7 @@ func (h *Handlers) HandleCreateTopics(r *server.Request) {
 			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
 		default:
 			n := newTopicOf(t)
-			if h.Image().Topic(t.Topic) == nil { // an existing topic is not created, so it costs nothing
+			if h.Image().Topic(t.Topic) == nil { // only a topic that does not exist yet counts against the quota
 				if err := h.mutateBy(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
 					refuse(request.CodeOf(err), *request.MessageOf(err))
 					continue
@@ -197,7 +197,8 @@ func (h *Handlers) HandleDeleteTopics(r *server.Request) {
 			case name == "":
 				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
 			case image.Topic(name) == nil && !all && !h.Decide(r, acl.Delete, acl.Topic(name)).Allowed:
-				// Do not ask the store: another client may have created the topic since, and the store would delete it.
+				// The topic does not exist, and the client would not be allowed to delete it. Do not pass it to the store:
+				// if another client has just created the topic, the store would delete it without authorization.
 				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
 			case image.Topic(name) == nil:
 				refs = append(refs, metadata.TopicRef{Name: name})

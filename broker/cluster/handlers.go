@@ -14,8 +14,8 @@ import (
 
 // Options has what the handlers need in addition to a [request.Context].
 type Options struct {
-	Clustered bool // there may be other brokers
-	// Directed means that the cluster has one controller that sends commands, as on ZooKeeper.
+	Clustered bool // true unless this broker runs standalone
+	// Directed is true with ZooKeeper, where one broker is the controller and sends commands to the others.
 	Directed bool
 	Logs     *log.Manager
 	Loggers  *loggers.Registry
@@ -41,7 +41,7 @@ func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context:
 func (h *Handlers) Wait() { h.wg.Wait() }
 
 // controllerID returns the broker that clients should use as the controller. In a cluster where every broker can serve
-// controller requests, it returns this broker, because the client can reach it while another broker may be down.
+// controller requests, it returns this broker: the client has just reached it, whereas any other broker might be down.
 func (h *Handlers) controllerID(image *metadata.Image) int32 {
 	if h.opts.Clustered && !h.opts.Directed {
 		return h.NodeID

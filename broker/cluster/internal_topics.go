@@ -40,10 +40,10 @@ func replicationSetting(c *config.Broker, topic string) (key string, factor int1
 	return "", -1
 }
 
-// staysAlone reports whether no other broker will join, so that an internal topic has to be created with one replica. This
-// is certain if this node has no controller listener and follows no controller: other nodes cannot join it then. If it has
-// a controller listener, others may still join. The node then waits for them if the configuration sets the replication
-// factor explicitly. The default value alone does not make it wait, as long as the metadata has no other node.
+// staysAlone reports whether this broker is expected to remain the only one, so that an internal topic should be created
+// with one replica instead of waiting for more brokers. key names the setting for the topic's replication factor. A
+// standalone node always stays alone, because other nodes cannot join it. A node with a controller listener could be joined
+// by others. It is assumed to stay alone only if the metadata has no other node and the operator has not set key explicitly.
 func (h *Handlers) staysAlone(key string) bool {
 	if !h.opts.Clustered {
 		return true
