@@ -2,11 +2,13 @@ package config
 
 import "time"
 
-// Broker is the typed view of a broker's effective configuration, which the code that serves clients reads. Durations
-// are ready to use. The tag of each field, or else its comment, names its key. Only fields whose key is marked dynamic can change while
-// the broker runs.
+// Broker is the typed view of a broker's effective configuration, which the code that serves clients reads. Durations are
+// ready to use. A field's configuration key is in its struct tag or, if it has none, in its comment. Only fields whose key
+// is marked dynamic can change while the broker runs.
 type Broker struct {
-	NodeID           int32  // node.id, else broker.id; -1: the one in meta.properties, else 1
+	// NodeID is node.id or, if that is not set, broker.id. It is -1 if neither is set; the broker then uses the id from
+	// meta.properties, or 1 if there is none.
+	NodeID           int32
 	Rack             string `key:"broker.rack"` // empty: none
 	Listeners        Listeners
 	HTTPListeners    Listeners // barnabas.http.listeners, with the protocols Plaintext and SSL; read at start
@@ -15,7 +17,7 @@ type Broker struct {
 	ConsoleHosts     []string  `key:"barnabas.console.hosts"`
 	SubjectTopics    Subjects  // barnabas.schemas.subject.topics
 	LogDirs          []string  // log.dirs, else log.dir; absolute, never empty
-	MetadataLogDir   string    `key:"metadata.log.dir"`        // else the first of LogDirs
+	MetadataLogDir   string    `key:"metadata.log.dir"`        // default: the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off
 	LogFormat        string    `key:"barnabas.log.format"`     // kafka or json
 	LogLevel         string    `key:"barnabas.log.level"`      // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
@@ -42,8 +44,8 @@ type Broker struct {
 	Audit            Audit
 }
 
-// OpenID has the settings of the provider at which people log in to the console. They are read at start. The client's secret
-// is not in the view.
+// OpenID has the settings of the OpenID Connect provider through which users log in to the web console. They are read at
+// start. The OIDC client secret is not included; read it with [Config.Value].
 type OpenID struct {
 	Issuer     string   `key:"barnabas.console.oidc.issuer"` // empty: there is no provider
 	ClientID   string   `key:"barnabas.console.oidc.client.id"`
@@ -51,8 +53,8 @@ type OpenID struct {
 	ConsoleURL string   `key:"barnabas.console.url"` // empty: the URL that the browser requested
 }
 
-// DelegationTokens has the settings of delegation tokens (KIP-48). They are read at start. The secret that signs the
-// tokens is not in the view.
+// DelegationTokens has the settings of delegation tokens (KIP-48). They are read at start. The secret that signs the tokens
+// is not included.
 type DelegationTokens struct {
 	MaxLifetime         time.Duration `key:"delegation.token.max.lifetime.ms"`
 	ExpiryTime          time.Duration `key:"delegation.token.expiry.time.ms"`
@@ -83,8 +85,8 @@ type Network struct {
 	QueuedMaxRequests               int            `key:"queued.max.requests"`
 	QueuedMaxRequestBytes           int64          `key:"queued.max.request.bytes"` // -1: off
 	SocketRequestMaxBytes           int32          `key:"socket.request.max.bytes"`
-	SocketSendBufferBytes           int            `key:"socket.send.buffer.bytes"`    // -1: the system's
-	SocketReceiveBufferBytes        int            `key:"socket.receive.buffer.bytes"` // -1: the system's
+	SocketSendBufferBytes           int            `key:"socket.send.buffer.bytes"`    // -1: the operating system's default
+	SocketReceiveBufferBytes        int            `key:"socket.receive.buffer.bytes"` // -1: the operating system's default
 	SocketListenBacklogSize         int            `key:"socket.listen.backlog.size"`
 	MaxConnections                  int            `key:"max.connections"`        // dynamic
 	MaxConnectionsPerIP             int            `key:"max.connections.per.ip"` // dynamic
@@ -92,7 +94,7 @@ type Network struct {
 	MaxConnectionCreationRate       int            `key:"max.connection.creation.rate"` // per second; dynamic
 	ConnectionsMaxIdle              time.Duration  `key:"connections.max.idle.ms"`      // negative: never closed
 	ConnectionFailedAuthDelay       time.Duration  `key:"connection.failed.authentication.delay.ms"`
-	RequestTimeout                  time.Duration  `key:"request.timeout.ms"` // of requests to other brokers
+	RequestTimeout                  time.Duration  `key:"request.timeout.ms"` // applies to requests to other brokers
 	SaslServerMaxReceiveSize        int32          `key:"sasl.server.max.receive.size"`
 	MaxIncrementalFetchSessions     int            `key:"max.incremental.fetch.session.cache.slots"`
 	FetchMaxBytes                   int32          `key:"fetch.max.bytes"`
@@ -153,13 +155,13 @@ type Replication struct {
 	LeaderImbalancePercentage       int           `key:"leader.imbalance.per.broker.percentage"`
 	UncleanLeaderElectionEnable     bool          `key:"unclean.leader.election.enable"`                 // dynamic
 	MinInsyncReplicas               int           `key:"min.insync.replicas"`                            // dynamic
-	LeaderThrottledRate             int64         `key:"leader.replication.throttled.rate"`              // dynamic only
-	FollowerThrottledRate           int64         `key:"follower.replication.throttled.rate"`            // dynamic only
+	LeaderThrottledRate             int64         `key:"leader.replication.throttled.rate"`              // can only be set dynamically
+	FollowerThrottledRate           int64         `key:"follower.replication.throttled.rate"`            // can only be set dynamically
 	ReassignmentRate                int64         `key:"barnabas.reassignment.bytes.per.second"`         // dynamic; 0: no limit
 	Balance                         string        `key:"barnabas.balance"`                               // dynamic
 	ReplaceAfter                    time.Duration `key:"barnabas.balance.replace.after.ms"`              // dynamic
-	AlterLogDirsThreads             int           `key:"num.replica.alter.log.dirs.threads"`             // 0: as many as directories
-	AlterLogDirsThrottledRate       int64         `key:"replica.alter.log.dirs.io.max.bytes.per.second"` // dynamic only
+	AlterLogDirsThreads             int           `key:"num.replica.alter.log.dirs.threads"`             // 0: one per log directory
+	AlterLogDirsThrottledRate       int64         `key:"replica.alter.log.dirs.io.max.bytes.per.second"` // can only be set dynamically
 }
 
 // ZooKeeper has the settings for metadata in ZooKeeper instead of the embedded store.
@@ -184,11 +186,11 @@ type Metadata struct {
 	BrokerSessionTimeout             time.Duration `key:"broker.session.timeout.ms"`
 	InitialBrokerRegistrationTimeout time.Duration `key:"initial.broker.registration.timeout.ms"`
 
-	// Controllers are the entries of controller.quorum.voters or controller.quorum.bootstrap.servers, including this
-	// node if it is among them. Entries of the latter have no id: it is -1.
+	// Controllers are the entries of controller.quorum.voters or controller.quorum.bootstrap.servers, including this node if
+	// it is among them. Bootstrap servers have no node id, so their entries have the id -1.
 	Controllers []Voter
-	// NoBroker is set on a node that only stores the metadata, and NoController on a node that only follows it. Both come
-	// from process.roles.
+	// NoBroker is set on a node that is only a controller, and NoController on a node that is only a broker. Both come from
+	// process.roles.
 	NoBroker, NoController bool
 	// ControllerListener and ControllerProtocol tell how to connect to controllers. The listener is the first of
 	// controller.listener.names. A node that is not a controller does not have it among its own listeners.
@@ -201,8 +203,10 @@ type Metadata struct {
 
 // Group has the settings of the group coordinator.
 type Group struct {
-	MinSessionTimeout             time.Duration `key:"group.min.session.timeout.ms"`
-	StreamsDescriptions           bool          // group.streams.topology.description.plugin.class names Apache's plugin that keeps them in memory
+	MinSessionTimeout time.Duration `key:"group.min.session.timeout.ms"`
+	// StreamsDescriptions is true if group.streams.topology.description.plugin.class names Apache Kafka's plugin that keeps
+	// the topology descriptions of streams groups in memory.
+	StreamsDescriptions           bool
 	MaxSessionTimeout             time.Duration `key:"group.max.session.timeout.ms"`
 	InitialRebalanceDelay         time.Duration `key:"group.initial.rebalance.delay.ms"`
 	MaxSize                       int           `key:"group.max.size"`
@@ -225,13 +229,13 @@ type Group struct {
 	OffsetsRetention              time.Duration `key:"offsets.retention.minutes"`
 	OffsetsRetentionCheckInterval time.Duration `key:"offsets.retention.check.interval.ms"`
 	OffsetsTopicPartitions        int32         `key:"offsets.topic.num.partitions"`
-	// a single-broker cluster creates one replica
+	// A broker that is alone in its cluster ignores this factor and creates the topic with one replica.
 	OffsetsTopicReplicationFactor int16 `key:"offsets.topic.replication.factor"`
 	OffsetsTopicSegmentBytes      int32 `key:"offsets.topic.segment.bytes"`
-	OffsetsTopicCompressionCodec  int8  `key:"offsets.topic.compression.codec"` // 0 none to 4 zstd
+	OffsetsTopicCompressionCodec  int8  `key:"offsets.topic.compression.codec"` // from 0 (none) to 4 (zstd)
 }
 
-// GroupSettings are the effective settings of one group: its own ones, else those of the broker.
+// GroupSettings are the effective settings of one group: the group's overrides, with the broker's values for all other keys.
 type GroupSettings struct {
 	ConsumerSessionTimeout       time.Duration `key:"consumer.session.timeout.ms"`
 	ConsumerHeartbeatInterval    time.Duration `key:"consumer.heartbeat.interval.ms"`
@@ -258,7 +262,7 @@ type GroupSettings struct {
 // ShareState has the settings of the topic that stores the state of share groups.
 type ShareState struct {
 	Partitions int32 `key:"share.coordinator.state.topic.num.partitions"`
-	// a single-broker cluster creates one replica
+	// A broker that is alone in its cluster ignores this factor and creates the topic with one replica.
 	ReplicationFactor int16         `key:"share.coordinator.state.topic.replication.factor"`
 	MinISR            int32         `key:"share.coordinator.state.topic.min.isr"`
 	SegmentBytes      int32         `key:"share.coordinator.state.topic.segment.bytes"`
@@ -275,7 +279,7 @@ type Transaction struct {
 	RemoveExpiredInterval       time.Duration `key:"transaction.remove.expired.transaction.cleanup.interval.ms"`
 	PartitionVerificationEnable bool          `key:"transaction.partition.verification.enable"` // dynamic
 	StateLogPartitions          int32         `key:"transaction.state.log.num.partitions"`
-	// a single-broker cluster creates one replica
+	// A broker that is alone in its cluster ignores this factor and creates the topic with one replica.
 	StateLogReplicationFactor int16 `key:"transaction.state.log.replication.factor"`
 	StateLogMinISR            int32 `key:"transaction.state.log.min.isr"`
 	StateLogSegmentBytes      int32 `key:"transaction.state.log.segment.bytes"`

@@ -13,8 +13,8 @@ import (
 var clientSelectors = []string{"client_instance_id", "client_id", "client_software_name", "client_software_version",
 	"client_source_address", "client_source_port"}
 
-// ParseClientMatch reads the match list of a client metrics subscription: selector=regex.
-// A client matches if all of its selected values match their whole pattern.
+// ParseClientMatch reads the match list of a client metrics subscription: selector=regex. A client matches the subscription
+// if, for every selector, the regex matches the client's whole value.
 func ParseClientMatch(list []string) (map[string]*regexp.Regexp, error) {
 	m := make(map[string]*regexp.Regexp, len(list))
 	for _, e := range list {
@@ -39,7 +39,7 @@ func ParseClientMatch(list []string) (map[string]*regexp.Regexp, error) {
 type ClientSubscription struct {
 	Metrics    []string // prefixes of metric names; * is all
 	IntervalMs int32
-	Match      map[string]*regexp.Regexp // by selector; empty: every client
+	Match      map[string]*regexp.Regexp // pattern for each selector; if empty, every client matches
 }
 
 // ParseClientSubscription reads the stored settings of a client metrics resource.

@@ -22,24 +22,24 @@ type Setting struct {
 
 // Config is all effective values of one broker. It is immutable.
 type Config struct {
-	static         map[string]Setting // what the file, environment and command line set
+	static         map[string]Setting // settings from the file, the environment and the command line
 	perBroker      map[string]string  // dynamic, for this broker only; all valid
 	clusterDefault map[string]string  // dynamic, for all brokers; all valid
 	unopened       map[string]string  // stored per-broker values that are ignored because their keys are in fixedAtStart
 	defaultLogDir  string             // the default of log.dir, which depends on the user that runs the process
 	jvm            map[string]string  // the -D properties of KAFKA_OPTS
-	environ        []string           // name=value of the process
+	environ        []string           // the environment of the process, as name=value
 	broker         *Broker
 	topicParsed    map[string]any // the broker's values for topic keys, parsed
-	topicDefault   *log.Config    // the settings of a topic without own settings
-	groupDefault   GroupSettings  // the settings of a group without own settings
+	topicDefault   *log.Config    // the settings of a topic that has no overrides
+	groupDefault   GroupSettings  // the settings of a group that has no overrides
 	notes          []Note
 }
 
-// Broker returns the typed view. It must not be written to.
+// Broker returns the effective values as a struct with typed fields. The caller must not modify it.
 func (c *Config) Broker() *Broker { return c.broker }
 
-// Notes returns what the operator should know of the configuration, in file order.
+// Notes returns warnings and remarks about the configuration for the operator, in the order of the settings in the file.
 func (c *Config) Notes() []Note { return c.notes }
 
 // JVMProperty returns a -D property of KAFKA_OPTS, such as java.security.auth.login.config.

@@ -18,8 +18,8 @@ type Synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 // wanted reports whether a key was requested. An empty list of names requests all keys.
 func wanted(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
 
-// DescribeBroker returns the entries of this broker, by name: all keys that Kafka 3.9 shows, those keys of 4.x that are
-// honoured or set, Barnabas's own keys, and all other keys that are set.
+// DescribeBroker returns the entries of this broker, sorted by name. They cover all keys that Kafka 3.9 shows, the keys new
+// in 4.x that take effect here, Barnabas's own keys, and all other keys that are set.
 func (c *Config) DescribeBroker(names []string) []Entry {
 	shown := make(map[string]bool)
 	for _, k := range Keys(ScopeBroker) {
@@ -89,8 +89,9 @@ func (c *Config) DescribeBrokerDefault(names []string) []Entry {
 
 func (c *Config) brokerEntry(name string, perBroker bool) Entry {
 	k, listener, _ := lookupPrefixed(name)
-	// Kafka does not show the values of keys that it reads outside its definition, nor whether they can be altered. It
-	// shows a listener's key as read-only, even if the plain key is not.
+	// Kafka reads some keys without declaring them in its ConfigDef. It describes such keys, like unknown ones, as sensitive
+	// and read-only, and so does this function. Kafka also shows a key with a listener prefix as read-only, even if the key
+	// without the prefix can be altered.
 	e := Entry{Name: name, IsSensitive: true, ReadOnly: true, Source: kmsg.ConfigSourceDefaultConfig}
 	if k != nil && k.Section != sectionOutside && k.Release != ReleaseOld {
 		e = k.entry()
@@ -247,8 +248,8 @@ func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {
 	return entries
 }
 
-// GroupDefault returns the value of a group's key if the group does not set it: that of the broker key from
-// groupSynonym, else the default.
+// GroupDefault returns the value of a group's key if the group does not set it: the value of the corresponding broker key
+// (see groupSynonym) or, if there is none, the key's default.
 func (c *Config) GroupDefault(name string) string {
 	if v, ok := c.Value(groupSynonym(name)); ok {
 		if name == "streams.assignor.name" {

@@ -129,7 +129,8 @@ func (c *Config) validateStep(next *Config) error {
 	for _, key := range fixedAtStart {
 		static, _ := c.staticValue(key)
 		want, _ := next.Value(key)
-		// A stored value that is ignored may stay. Otherwise no other key of the broker could be altered.
+		// Accept a value that was stored earlier and is being ignored (c.unopened). Every alteration validates all stored
+		// values, so rejecting it would block changes to all other keys of this broker.
 		if stored, ok := c.unopened[key]; want != static && !(ok && want == stored) {
 			return bad("%s cannot be altered while the broker runs: listeners are fixed at start", key)
 		}

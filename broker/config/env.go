@@ -17,7 +17,7 @@ var notMapped = []string{"KAFKA_VERSION", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS",
 func EnvironmentProperties(environ []string) []Property {
 	values := make(map[string]string)
 	sorted := slices.Clone(environ)
-	slices.Sort(sorted) // the order of KAFKA_CFG_* and others does not matter: the loop below separates them
+	slices.Sort(sorted) // for a deterministic result; the loop below gives KAFKA_* precedence over KAFKA_CFG_*
 	for _, bitnami := range []bool{true, false} {
 		for _, e := range sorted {
 			name, value, _ := strings.Cut(e, "=")

@@ -66,8 +66,9 @@ func (c *Config) httpListener(key, name string, fail func(key, format string, ar
 	return l
 }
 
-// HTTPAnonymous reports whether an HTTP listener serves clients that have not logged in. It does if none of the broker's
-// own listeners authenticates its clients, or if barnabas.sasl.anonymous.enable is set for it.
+// HTTPAnonymous reports whether an HTTP listener serves clients that have not logged in. That is the case if all of the
+// broker's Kafka listeners, except controller listeners, are PLAINTEXT, or if barnabas.sasl.anonymous.enable is set for the
+// HTTP listener.
 func (c *Config) HTTPAnonymous(listener string) bool {
 	return c.ListenerSwitch(listener, "barnabas.sasl.anonymous.enable") ||
 		!slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && l.Protocol != Plaintext })

@@ -98,11 +98,11 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 	return file, nil
 }
 
-// jaasParser reads entries of either form.
+// jaasParser reads login module entries, from sasl.jaas.config or from a JAAS file.
 type jaasParser struct {
 	lex      jaasLexer
 	token    jaasToken
-	property func(string) (string, bool) // nil in sasl.jaas.config
+	property func(string) (string, bool) // looks up ${name}; nil for sasl.jaas.config, which has no expansion
 }
 
 func (p *jaasParser) next() { p.token = p.lex.next() }
@@ -203,7 +203,7 @@ const (
 	jaasWord
 	jaasQuoted
 	jaasPunctuation
-	jaasNumber // Java's tokenizer reads these as numbers, which are valid nowhere
+	jaasNumber // a word that Java's tokenizer reads as a number; JAAS allows it nowhere
 )
 
 type jaasToken struct {
@@ -212,7 +212,8 @@ type jaasToken struct {
 	line int
 }
 
-// jaasLexer splits text as Java's StreamTokenizer does, with both parsers' settings.
+// jaasLexer splits text as Java's StreamTokenizer does, with the settings of Java's parser for JAAS files if the field file
+// is true, and otherwise with those of Kafka's parser for sasl.jaas.config.
 type jaasLexer struct {
 	text string
 	pos  int
@@ -330,7 +331,7 @@ func (l *jaasLexer) quoted(quote byte) string {
 func (l *jaasLexer) escape(b *strings.Builder) {
 	c := l.text[l.pos]
 	if c >= '0' && c <= '7' {
-		most := 2 // \377 is the largest
+		most := 2 // maximum number of octal digits; three only up to \377
 		if c <= '3' {
 			most = 3
 		}

@@ -14,7 +14,7 @@ type Dynamic int8
 const (
 	ReadOnly    Dynamic = iota // needs a restart
 	PerBroker                  // may be altered for one broker
-	ClusterWide                // may be altered for one broker, and as default of all
+	ClusterWide                // may be altered for one broker, or as the default for all brokers
 )
 
 // String returns Kafka's words for the mode.
@@ -30,7 +30,7 @@ const (
 	TierHonoured  Tier = iota // takes effect
 	TierNotYet                // accepted and shown; will take effect in a later release
 	TierNoEffect              // accepted and shown; it concerns something that only Apache's broker has
-	TierRefused               // a value other than the harmless one stops the start
+	TierRefused               // an unsupported value prevents startup; see Key.RefuseSet
 	TierAbandoned             // removed from Kafka before 3.9; accepted with a warning
 )
 
@@ -61,21 +61,22 @@ type Key struct {
 	NoDefault  bool   // the default is null: unset
 	Valid      Valid
 	Importance string  // Kafka's own grading: HIGH, MEDIUM or LOW
-	Dynamic    Dynamic // of broker keys; topic, group and client metrics keys are always alterable
+	Dynamic    Dynamic // for broker keys only; topic, group and client metrics keys can always be altered
 	Internal   bool    // hidden from DescribeConfigs unless set in the file
 	Release    Release
 
 	Tier Tier
-	// Known are the values that are honoured although other values are refused, such as class names.
+	// Known lists the supported values of a key whose other values are refused, for example the class names that have a
+	// built-in equivalent.
 	Known []string
 	// RefuseSet refuses any value that is neither empty nor in Known; RefuseTrue refuses true.
 	RefuseSet, RefuseTrue bool
 
 	Section string // heading in docs/config.md
-	Doc     string // one sentence or two, ours
-	Note    string // what differs from Apache here, if anything
+	Doc     string // our own description of the key, in one or two sentences
+	Note    string // how Barnabas differs from Apache Kafka for this key, if at all
 
-	synonyms []synonym // of topic keys: see topicSynonyms
+	synonyms []synonym // for a topic key, the broker keys that provide its default; see topicSynonyms
 }
 
 // Sensitive reports whether the value is a secret, which is never shown or logged.
@@ -150,6 +151,6 @@ func mechanismKey(name string) bool {
 	return false
 }
 
-// sectionOutside is the section of keys that Kafka reads without defining them. Their type and value are not shown in
-// DescribeConfigs.
+// sectionOutside is the [Key.Section] of the keys that Apache Kafka reads without declaring them in its ConfigDef. Their
+// type and value are not shown in DescribeConfigs.
 const sectionOutside = "Read outside the definition"

@@ -26,14 +26,14 @@ type declaration struct {
 	Name       string
 	Type       string
 	Default    *string
-	Valid      string // as Kafka's documentation writes the rule
+	Valid      string // the valid values, in the notation of Kafka's documentation
 	Importance string
 	Internal   bool
-	Dynamic    string // of broker keys
+	Dynamic    string // for a broker key: read-only, per-broker or cluster-wide
 
 	Kafka   string   // the Kafka releases that have the key; empty: 3.9 and 4.x
 	Broker  []string // for a topic key: the broker keys that apply if a topic does not set it
-	Here    string   // the tier; empty: honoured
+	Here    string   // what Barnabas does with the key (see Tier); empty: honoured
 	Refuse  string   // the values that prevent startup: "set" means any not in Known, "true" only true
 	Known   []string
 	Section string

@@ -208,7 +208,7 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 		return nil
 	}
 	if _, ok := r.protocols[quorum]; port != 0 && !ok {
-		r.protocols[quorum] = Plaintext // the cluster secret adds TLS underneath
+		r.protocols[quorum] = Plaintext // nodes still use TLS on it, based on the cluster secret
 	}
 	list := r.build(bound)
 	if roles := c.list("process.roles"); len(roles) == 0 || slices.Contains(roles, "broker") {
