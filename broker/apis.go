@@ -23,7 +23,7 @@ import (
 type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
-	// Constant once the broker serves.
+	// These fields do not change once the broker accepts connections.
 	directed     directedStore // the metadata store if its controller sends commands (ZooKeeper); else nil
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
@@ -39,8 +39,8 @@ type handlers struct {
 	apiVersions atomic.Pointer[encodedAPIVersions]
 }
 
-// api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics,
-// docs/protocol-support.md and the sweep tests all read the table.
+// api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics, docs/protocol-support.md and the tests
+// that cover every API all read the table.
 type api struct {
 	server.API
 
@@ -201,7 +201,7 @@ func (x *apiIndex) lookup(key int16) *api {
 func (h *handlers) interceptAll(intercept func(r *server.Request, handle func(*server.Request))) {
 	for i := range h.table {
 		handle := h.table[i].handle
-		bound := func(r *server.Request) { handle(h, r) } // created here, so that a request does not allocate it
+		bound := func(r *server.Request) { handle(h, r) } // allocated once here, rather than for each request
 		h.table[i].handle = func(_ *handlers, r *server.Request) { intercept(r, bound) }
 	}
 }

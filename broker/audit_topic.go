@@ -209,7 +209,7 @@ func (s *auditTopic) failed(l auditLine, err error) {
 	time.AfterFunc(auditRetryPause, func() { s.send(l) })
 }
 
-// Close does nothing. The broker owns the topic, and finish has already stopped the sender.
+// Close does nothing: the topic stays open, and [auditTopic.finish] has already stopped the sender.
 func (s *auditTopic) Close() error { return nil }
 
 // finish waits briefly for other brokers to accept the last lines, and then stops the sender.

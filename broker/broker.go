@@ -40,11 +40,12 @@ import (
 type Options struct {
 	NodeID    int32
 	HostName  string         // advertised if a listener has no host name
-	Config    *config.Config // static; the dynamic part comes from the store
+	Config    *config.Config // the static configuration; dynamic settings come from Store
 	Logs      *log.Manager   // already open
 	Store     metadata.Store // already open
-	Clustered bool           // there may be other brokers
-	// ApacheControllers says that the controllers, and perhaps other brokers, are Apache Kafka's in KRaft mode.
+	Clustered bool           // true unless this broker runs standalone
+	// ApacheControllers is true if the cluster's controllers run Apache Kafka in KRaft mode. Other brokers of the cluster
+	// may then run Apache Kafka too.
 	ApacheControllers bool
 	Authorizer        acl.Authorizer       // if nil, the authorizer that Config specifies is used
 	Version           string               // this program's version, for the log and metrics
@@ -57,8 +58,9 @@ type Options struct {
 	Intercept func(r *server.Request, handle func(*server.Request))
 	// Clock is for tests that advance time. Logs must use the same clock.
 	Clock *clock.Clock
-	// ScramPepper is the secret from which the salts of unknown SCRAM users are computed if delegation.token.secret.key is
-	// not set. It should stay the same across restarts. The default is random.
+	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
+	// clients cannot tell which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
+	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.
 	ScramPepper auth.Secret
 }
 
@@ -68,7 +70,7 @@ type Broker struct {
 
 	// Constant after Start.
 	opts       Options
-	cancel     context.CancelFunc // cancels the context Done of the embedded request.Context
+	cancel     context.CancelFunc // cancels b.Done, the context of the broker's background work
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
 	peers      *peers.Peers
@@ -84,7 +86,7 @@ type Broker struct {
 	processor  processorMeter
 
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
-	caughtUp atomic.Bool                   // all replicas have been in sync once; see Behind
+	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see Behind
 	ready    atomic.Bool
 
 	cancelWatch  func()
@@ -99,9 +101,9 @@ const otherFiles = 96
 // ErrClosing is the error for work that is requested while the broker shuts down.
 var ErrClosing = errors.New("the broker is shutting down")
 
-// Start starts a broker: it registers with the metadata store, takes the roles that the store gives it
-// and loads the coordinators' partitions. It accepts connections last, so that every client that can
-// connect is served.
+// Start starts a broker: it registers with the metadata store, becomes leader or follower of its partitions as the metadata
+// says, and loads the coordinators' partitions. It accepts connections last, so that every client that can connect is
+// served.
 func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if opts.Authorizer == nil {
 		if opts.Authorizer, err = NewAuthorizer(opts.Config.Broker().Authorization); err != nil {
@@ -218,7 +220,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.node.Register(ctx); err != nil {
 		return nil, err
 	}
-	if !opts.Clustered { // in a cluster, Unfence assigns the directories
+	if !opts.Clustered { // in a cluster, b.node.Unfence below does this
 		b.node.AssignDirs(ctx)
 	}
 	// Replication and the coordinators subscribe to the metadata separately, and in this order, because a coordinator needs
@@ -233,8 +235,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.Config().CheckProfile(); err != nil {
 		return nil, fmt.Errorf("a setting that is stored in the metadata: %w (it can be deleted from a broker with security.profile=default)", err)
 	}
-	// Do not wait for the coordinators if the controller sends commands (ZooKeeper). The broker may then already lead
-	// partitions that are not fully replicated, and followers cannot fetch them until this broker accepts connections.
+	// Wait for the coordinators to load, except with ZooKeeper (b.directed is set). There, waiting could deadlock: this
+	// broker may already lead a coordinator's partition, the coordinator finishes loading only when that partition is
+	// replicated, and followers cannot fetch until this broker accepts connections.
 	if b.directed == nil {
 		if err := b.waitForCoordinators(ctx); err != nil {
 			return nil, err
@@ -324,8 +327,8 @@ func transactionConfig(c *config.Broker) txn.Config {
 	}
 }
 
-// InterBroker returns the dialer with which this broker connects to other brokers, using the current settings. It is nil
-// if there can be no other brokers.
+// InterBroker returns the dialer with which this broker connects to other brokers, using the current settings. It returns
+// nil on a standalone broker.
 func (b *Broker) InterBroker() *interbroker.Dialer { return b.peers.Dialer() }
 
 // CheckSecurity returns an error if this broker could not use the TLS and SASL settings of a changed configuration.
@@ -380,7 +383,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 	var deleted []group.Topic
 	for _, t := range d.TopicsDeleted {
 		if c := b.coordinatorOf(t.Name); c != nil {
-			for n := range t.Partitions { // with a directedStore, followController has done this already
+			for n := range t.Partitions { // with ZooKeeper, followController has resigned already; doing it again is harmless
 				c.Resign(int32(n), -1)
 			}
 			continue
@@ -396,7 +399,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 		b.shares.TopicsDeleted(ids)
 	}
 	if b.directed != nil {
-		return // followController has already notified the coordinators
+		return // with ZooKeeper, followController has already notified the coordinators
 	}
 	for _, p := range d.Partitions {
 		if c := b.coordinatorOf(p.Topic.Name); c != nil && p.LeaderChanged() {

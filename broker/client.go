@@ -20,7 +20,7 @@ type client struct {
 	h    *handlers
 	conn *server.Conn
 
-	produces produce.Connection // used by the reading goroutine alone
+	produces produce.Connection // used only by the goroutine that reads the connection's requests
 }
 
 // clientOf returns the client that sent a request.

@@ -30,7 +30,7 @@ func (l nodeListener) CertificatePrincipal(tls.ConnectionState) (auth.Principal,
 	return request.NodePrincipal, nil
 }
 
-// ExplainHandshake adds to a handshake error whether the cluster's secret is the cause.
+// ExplainHandshake adds a hint to a TLS handshake error if the cluster secret is the cause.
 func (l nodeListener) ExplainHandshake(err error) error { return l.secret.Explain(err) }
 
 // readSecret reads the cluster's secret. It is used only if the inter-broker listener is PLAINTEXT, because the other

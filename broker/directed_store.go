@@ -30,9 +30,9 @@ type directedStore interface {
 }
 
 // directedTable returns the API table of a broker with a directedStore. It adds the requests that brokers of such a cluster
-// send to each other, and leaves out consumer (KIP-848), share and streams groups, as Apache Kafka does. Kafka versions
-// before 3.4.1 cannot load a partition of __consumer_offsets that contains records of such groups, and would lose the
-// offsets of all other groups in that partition.
+// send to each other, and leaves out consumer (KIP-848), share and streams groups, as Apache Kafka does. These groups are
+// left out because the next coordinator may be an Apache broker. Kafka versions before 3.4.1 cannot load a partition of
+// __consumer_offsets that contains records of such groups, and would lose the offsets of all other groups in that partition.
 func directedTable() []api {
 	rows := slices.DeleteFunc(apiTable(), func(a api) bool {
 		switch a.Key {
@@ -106,7 +106,7 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 	if leads {
 		b.fetches.HurryFollowers()
 	}
-	for i := range asked { // this error replaces all others, because it makes the controller elect another leader
+	for i := range asked { // a storage error overrides any other, because it makes the controller elect another leader
 		if p := b.Replicas.Get(asked[i].Topic, asked[i].Partition); asked[i].State != nil && p != nil && p.HasFailed() {
 			errs[i] = protocol.ErrKafkaStorageError
 		}
@@ -118,9 +118,9 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 // or -1 if there is no replica.
 //
 // The log's topic id may differ from the command's. Usually that means that the log belongs to an earlier topic with the
-// same name, and package replication sets it aside. But the topic may also have lost its id, for example because a Kafka
-// 2.7 tool rewrote its znode. The command is therefore rejected, and the log kept, if the log may have records that no
-// other replica has.
+// same name, and package replication sets that log aside and starts a new one. But the topic may also have lost its id, for
+// example because a Kafka 2.7 tool rewrote its znode. The command is therefore rejected, and the log kept, if the log may
+// have records that no other replica has.
 func (b *Broker) checkCommand(c *metadata.ReplicaCommand) (leaderEpoch int32, err error) {
 	leaderEpoch = -1
 	if l := b.logs.Get(c.TopicPartition); c.State != nil && l != nil && !c.TopicID.IsZero() && !l.TopicID().IsZero() && l.TopicID() != c.TopicID {

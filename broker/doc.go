@@ -1,7 +1,7 @@
 // Package broker is a running broker: listeners, connections with their sessions, and the table of
 // APIs. The handlers of most APIs are in packages below it.
 //
-// A [Broker] gets its logs, its metadata store and its configuration from cmd. It owns what is built
+// A [Broker] gets its logs, its metadata store and its configuration from the program in cmd/barnabas. It owns what is built
 // on them: partitions, coordinators, fetch sessions, waiting requests.
 //
 // Each connection has one goroutine that reads the requests and starts their handlers in the order of arrival. A handler

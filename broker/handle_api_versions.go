@@ -53,7 +53,7 @@ func (h *handlers) handleAPIVersions(r *server.Request) {
 // this request. While the broker runs, the answers change only with the metadata image.
 type encodedAPIVersions struct {
 	image  weak.Pointer[metadata.Image]
-	bodies []atomic.Pointer[[]byte] // nil until a client asks for that version
+	bodies []atomic.Pointer[[]byte] // indexed by version; an entry is nil until a client asks for that version
 }
 
 // apiVersionsBody returns the encoded body of a successful ApiVersions response. The bytes are cached and shared, so the
@@ -94,16 +94,16 @@ func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersi
 }
 
 // SupportedFeatures returns the features of Kafka that this broker implements, with their levels. A new cluster gets the
-// highest level of each, except for the features that change nothing here; see finalizeFeatures.
+// highest level of each, except for the features that have no effect on this broker; see finalizeFeatures.
 //
 //   - eligible.leader.replicas.version (KIP-966) and kraft.version (KIP-853) are listed because kafka-features.sh
-//     upgrade --release-version changes all features of a release or none. No answer depends on them. With level 1 of
-//     the first, Apache Kafka may remove the last replica from the in-sync set and remember it as eligible for
-//     leadership. Here the last replica stays in the in-sync set, so the list of other eligible replicas is always
-//     empty. Level 1 of the second allows controllers to join and leave, which is always possible here.
+//     upgrade --release-version changes all features of a release or none. No answer depends on them. With
+//     eligible.leader.replicas.version 1, Apache Kafka may remove the last replica from the in-sync set and remember it
+//     as eligible for leadership. Here the last replica stays in the in-sync set, so the list of other eligible replicas
+//     is always empty. kraft.version 1 allows controllers to join and leave, which is always possible here.
 //   - metadata.version tells clients which release of Apache Kafka the cluster corresponds to: 7 is 3.3-IV3, 33 is
 //     4.4-IV2. No answer depends on it.
-//   - transaction.version tells clients how to run transactions: from level 2 on as in KIP-890.
+//   - transaction.version tells clients how to run transactions. At level 2 and above they follow KIP-890.
 //   - group.version 1 stands for consumer groups (KIP-848), and streams.version 1 for streams groups (KIP-1071). Both
 //     are served at level 0 too.
 //   - share.version 1 stands for share groups (KIP-932), which are served at level 0 too. Their dead letter queues need

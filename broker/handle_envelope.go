@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// envelopeAPI is the row of Envelope. It is not in the table of APIs, because only other brokers use it: ApiVersions does
+// envelopeAPI describes the Envelope API. It is not a row of [apiTable], because only other brokers use it: ApiVersions does
 // not list it, and a client that sends it is refused.
 var envelopeAPI = api{
 	API:    server.API{Key: protocol.KeyEnvelope, Name: "Envelope"},
@@ -26,10 +26,10 @@ var envelopeAPI = api{
 	needs:  needs(right(acl.ClusterAction, acl.ClusterResource)),
 }
 
-// handleEnvelope, key 58, v0: another broker declares that the later requests on this connection come from a client that
-// has authenticated at that broker's console. Those requests get the client's rights. Needs ClusterAction. Without a
-// cluster secret the other broker must also be a super user, because it could otherwise gain rights by claiming a client's
-// name.
+// handleEnvelope, key 58, v0: another broker declares that it will send all later requests on this connection on behalf of a
+// client that has logged in to that broker's web console. Those requests are authorized as that client. Needs ClusterAction.
+// Unless the brokers authenticate with a cluster secret, the other broker must also be a super user. Otherwise it could gain
+// rights by naming a client that has more rights than it does.
 //
 // If the connection already acts on behalf of a client, an Envelope request that carries data is a query from the web
 // console (see answerConsole).
@@ -46,7 +46,7 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 	case err != nil || who.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
-		if !h.ByProof { // the authorizer may allow this for any client, so audit it
+		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
 			if err := (connections{h}).Authenticated(r.Conn, &server.Authentication{Mechanism: "ENVELOPE", Principal: who, Previous: r.Session.Principal}); err != nil {
 				r.HangUp(err)
 				return

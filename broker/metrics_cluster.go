@@ -13,7 +13,7 @@ type ClusterMetrics struct {
 	node  int32
 	store metadata.Store
 
-	elections, uncleanElections atomic.Int64 // since the node was started
+	elections, uncleanElections atomic.Int64 // partition leader elections seen since this node started
 	cancelWatch                 func()
 }
 

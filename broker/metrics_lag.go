@@ -70,7 +70,8 @@ func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 		case p.Leader != b.NodeID:
 			remote[p.Leader] = append(remote[p.Leader], tp)
 		default:
-			// A new leader does not know the high watermark at once.
+			// Skip a partition that this broker has only just begun to lead, because its high watermark may still be too
+			// low.
 			if here := b.Replicas.Get(tp.Topic, tp.Partition); here != nil && here.IsCaughtUp() {
 				if plog, _, err := here.Leader(-1); err == nil {
 					ends[tp] = plog.HighWatermark()

@@ -52,12 +52,12 @@ func (m *processorMeter) idleAt(now processorSample, processors float64) float64
 }
 
 func sampleProcessor() processorSample {
-	used, _ := platform.ProcessorTime() // 0 if unknown, and then the idle share is 1
+	used, _ := platform.ProcessorTime() // 0 if the system does not report it; the broker then appears fully idle
 	return processorSample{at: time.Now(), used: used}
 }
 
-// processors returns how many processors the process may use. The Go runtime also reads the limits of control groups, but
-// it rounds them to whole processors and never goes below two.
+// processors returns how many processors the process may use, which can be a fraction. It reads the cgroup CPU limit itself,
+// because GOMAXPROCS rounds that limit to whole processors and never lowers it below two.
 func processors() float64 {
 	count := float64(runtime.GOMAXPROCS(0))
 	content, err := os.ReadFile("/proc/self/cgroup")
