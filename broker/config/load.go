@@ -18,14 +18,15 @@ type Options struct {
 	Environ        []string // name=value of the process; nil: none
 	MapEnvironment bool     // take keys from KAFKA_* variables too, as container images do; they override the file
 
-	DefaultDataDir string // data directory if no key names one; empty: DefaultDataDir of Environ
+	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user and on Environ.
+	DefaultDataDir string
 
 	// SecureListeners allows listeners with TLS or SASL. Without it they are refused: a listener must never be opened
 	// with less protection than configured.
 	SecureListeners bool
-	ReadFile        func(string) ([]byte, error)        // os.ReadFile
-	ReadDir         func(string) ([]os.DirEntry, error) // os.ReadDir, for the directory config provider
-	Geteuid         func() int                          // os.Geteuid
+	ReadFile        func(string) ([]byte, error)        // default: os.ReadFile
+	ReadDir         func(string) ([]os.DirEntry, error) // default: os.ReadDir; used by the directory config provider
+	Geteuid         func() int                          // default: os.Geteuid
 }
 
 func (o Options) withDefaults() Options {
@@ -74,9 +75,9 @@ func defaultDataDir(getenv func(string) string, euid int) string {
 	return "/var/lib/barnabas"
 }
 
-// Load reads a broker's configuration and checks all of it. The error is of type Problems, with everything that is
-// wrong, unless the configuration cannot be read at all. Oddities that need not stop the start are in the Config's
-// Notes.
+// Load reads a broker's configuration and checks all of it. The error is of type Problems, with everything that is wrong,
+// unless the configuration cannot be read at all. Findings that do not prevent the broker from starting, such as unknown
+// keys, are in the Config's Notes.
 func Load(o Options) (*Config, error) {
 	l, err := load(o)
 	if err != nil {
@@ -232,7 +233,7 @@ func (l *loader) failKey(key, format string, args ...any) {
 	l.fail(s, "", format, args...)
 }
 
-// check checks one setting against its row of the table.
+// check checks one setting against its entry in the table of known keys.
 func (l *loader) check(s Setting) {
 	k, listener, _ := lookupPrefixed(s.Name)
 	if k == nil {
@@ -268,7 +269,8 @@ func (k *Key) unsets(value string) bool {
 	return value == "" && k.NoDefault && (k.Type == kmsg.ConfigTypeString || k.Type == kmsg.ConfigTypeClass) && k.Valid.Kind == ValidAny
 }
 
-// refuses returns why Barnabas cannot honour a value that is well formed, or "".
+// refuses returns the reason if a value is valid for Apache Kafka but Barnabas does not support it. Otherwise it returns
+// "".
 func (k *Key) refuses(value string) string {
 	switch {
 	case k.RefuseTrue && strings.EqualFold(value, "true"):
@@ -305,7 +307,8 @@ func (l *loader) tell(k *Key, s Setting) {
 	}
 }
 
-// minKeyLineLength is the minimum length at which an unknown key without a dot is assumed to be a line of a PEM private key.
+// minKeyLineLength keeps secrets out of the log. If a PEM private key is written without line continuations, each of its
+// lines is parsed as a configuration key. So an unknown key that has no dot and is at least this long is never printed.
 const minKeyLineLength = 32
 
 // unknown reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
@@ -350,5 +353,6 @@ func sensitiveName(name string) bool {
 	return k == nil || k.Sensitive()
 }
 
-// errNotFound means that a config provider does not have a key. The variable is then left in the text.
+// errNotFound means that a config provider does not have a key. The ${...} variable that refers to the key is then left
+// unexpanded.
 var errNotFound = errors.New("not found")

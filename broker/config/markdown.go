@@ -56,7 +56,8 @@ var tierWords = [...]string{"yes", "not yet", "no effect", "refused", "removed"}
 func writeTables(b *strings.Builder, scope Scope) {
 	bySection := make(map[string][]*Key)
 	for _, k := range Keys(scope) {
-		if !k.Internal || scope == ScopeTopic && k.Release == ReleaseOwned { // these are hidden from clients only
+		// Internal keys are left out, except for Barnabas's own topic keys: those are hidden from clients, but documented.
+		if !k.Internal || scope == ScopeTopic && k.Release == ReleaseOwned {
 			bySection[k.Section] = append(bySection[k.Section], k)
 		}
 	}

@@ -7,13 +7,13 @@ import (
 
 // Problem is one reason why the broker must not start.
 type Problem struct {
-	Setting        // what was written; Name is empty if the problem has no key
+	Setting        // the setting as configured; Name is empty if the problem is not about one key
 	Reason  string // what is wrong with it
 	Allowed string // what would be valid, if there is a short way to say it
 	secret  bool
 }
 
-// Error returns the place, the key, the value, the reason and what is allowed. It leaves out the value of a secret.
+// Error returns the file and line, the key, the value, the reason and what is allowed. It leaves out the value of a secret.
 func (p *Problem) Error() string {
 	var b strings.Builder
 	if at := p.place(); at != "" {
@@ -46,7 +46,7 @@ const Redacted = "[hidden]"
 // Problems is everything that Load found wrong, in file order.
 type Problems []*Problem
 
-// Error has one line per problem.
+// Error returns one line per problem.
 func (ps Problems) Error() string {
 	lines := make([]string, len(ps))
 	for i, p := range ps {
@@ -55,7 +55,7 @@ func (ps Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Unwrap gives errors.Is and errors.As each problem.
+// Unwrap returns the individual problems, for errors.Is and errors.As.
 func (ps Problems) Unwrap() []error {
 	errs := make([]error, len(ps))
 	for i, p := range ps {
@@ -69,9 +69,9 @@ type NoteKind int8
 
 // The kinds of notes.
 const (
-	NoteUnknownKey NoteKind = iota // misspelt, or some plug-in's
+	NoteUnknownKey NoteKind = iota // the key is misspelt or belongs to a plug-in
 	NoteNotYet                     // accepted, takes effect in a later release
-	NoteNoEffect                   // accepted, has no counterpart here
+	NoteNoEffect                   // accepted, but configures something that Barnabas does not have
 	NoteRemoved                    // Kafka itself dropped the key
 	NoteDuplicate                  // an earlier line was overwritten
 	NoteClamped                    // a value was lowered to what is possible
@@ -84,7 +84,7 @@ const (
 type Note struct {
 	Kind NoteKind
 	Setting
-	Message string // whole sentence without place, key and value
+	Message string // the text of the note, without file, line, key and value
 	Nearest string // for NoteUnknownKey: the most similar known key, or ""
 }
 
@@ -103,8 +103,8 @@ func (n Note) String() string {
 	return s
 }
 
-// Collapse joins the notes that say only "not yet effective" into one, and those that say
-// only "no effect here" into another, so that a stock file does not fill the log.
+// Collapse joins the notes that say only "not yet effective" into one, and those that say only "no effect here" into
+// another, so that Apache Kafka's default server.properties does not fill the log.
 func Collapse(notes []Note) []Note {
 	var out []Note
 	for _, kind := range []NoteKind{NoteNotYet, NoteNoEffect} {

@@ -13,7 +13,7 @@ import (
 // at all with security.profile=strict.
 type Weakness struct {
 	Key  string // the key to change
-	Text string // what the weakness is, a sentence without a full stop
+	Text string // describes the weakness in one sentence, without a full stop
 	// Local means that only clients on this machine could exploit it. The broker then logs no warning.
 	Local bool
 }
@@ -21,8 +21,8 @@ type Weakness struct {
 // strictProfile is the value of security.profile that refuses weaknesses.
 const strictProfile = "strict"
 
-// Weaknesses returns all weaknesses of the settings, each once. It does not read the files that they name, such as users
-// and certificates.
+// Weaknesses returns all weaknesses of the settings, each once. It does not read the files that the settings refer to, such
+// as user files and certificates.
 func (c *Config) Weaknesses() []Weakness {
 	var list []Weakness
 	add := func(local bool, key, format string, args ...any) {
@@ -96,7 +96,7 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 	if m.Secret != "" || c.broker.ZooKeeper.Connect != "" || i < 0 && !m.NoController {
 		return
 	}
-	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // the listener of the other nodes
+	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // the remote controllers' listener
 	local := !slices.ContainsFunc(m.Controllers, func(v Voter) bool { return !isLoopback(v.Host) })
 	if i >= 0 {
 		l = &c.broker.Listeners[i]
@@ -220,8 +220,8 @@ func isLoopback(host string) bool {
 	return err == nil && a.Unmap().IsLoopback() || host == "localhost"
 }
 
-// CheckProfile returns why security.profile=strict forbids the settings. It returns nil if it allows them, or if the
-// profile is another one.
+// CheckProfile returns why security.profile=strict forbids the settings. It returns nil if the settings have no weaknesses,
+// or if security.profile is not strict.
 func (c *Config) CheckProfile() error {
 	if c.text("security.profile") != strictProfile {
 		return nil

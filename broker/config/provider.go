@@ -23,7 +23,7 @@ var variablePattern = regexp.MustCompile(`\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}`)
 // provider returns the value of a key at a path. If it returns errNotFound, the variable is left as it is.
 type provider func(path, key string) (string, error)
 
-// resolveProviders replaces variables in all static values.
+// resolveProviders replaces the ${...} variables in all static settings with the values from the config providers.
 func (c *Config) resolveProviders(o Options) Problems {
 	aliases, ok := c.static["config.providers"]
 	if !ok || aliases.Value == "" {

@@ -2,13 +2,13 @@ package config
 
 import "slices"
 
-// quorumName is the name of a controller listener that the configuration does not name.
+// quorumName is the default name of the controller listener.
 const quorumName = "CONTROLLER"
 
 // quorumListener returns the name and the port of the controller listener if neither process.roles nor
 // controller.listener.names is set. The port is then the one in this node's entry of controller.quorum.voters, where the
-// other nodes connect. port is 0 if there is no such listener. Then the node is a cluster of its own, or checkQuorum
-// refuses the configuration.
+// other nodes connect. port is 0 if there is no such listener. In that case the node is standalone or a non-voting broker
+// (see followsQuorum), or checkQuorum refuses the configuration.
 func (c *Config) quorumListener(bound []endpoint) (name string, port int) {
 	if !c.namesQuorumOnly() || c.text("barnabas.cluster.secret") == "" {
 		return "", 0

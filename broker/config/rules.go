@@ -2,8 +2,8 @@ package config
 
 import "slices"
 
-// crossCheck applies the rules that span several keys, and builds the typed view. It builds no view if there are
-// problems or if complete is false.
+// crossCheck applies the rules that span several keys, and then builds the [Broker] struct from the settings. It skips that
+// step if there are problems, or if complete is false, which means that invalid settings were dropped earlier.
 func (l *loader) crossCheck(complete bool) {
 	c := l.c
 	l.checkIdentity()
@@ -36,7 +36,7 @@ func (l *loader) crossCheck(complete bool) {
 	l.checkProfile()
 }
 
-// firstSet returns the first of several keys for the same setting that is set, or the first one if none is.
+// firstSet returns the name of the first synonym that is set. If none is set, it returns the name of the first synonym.
 func (c *Config) firstSet(synonyms []synonym) string {
 	for _, s := range synonyms {
 		if c.IsSet(s.name) {

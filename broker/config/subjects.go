@@ -10,13 +10,14 @@ import (
 
 // Subjects maps subjects of the schema registry to the topics whose ACLs apply to them. It is immutable.
 type Subjects struct {
-	whole    map[string]string // topics by subject
-	prefixes []subjectPrefix   // the longest first
+	whole    map[string]string // maps an exact subject name to its topic
+	prefixes []subjectPrefix   // sorted by prefix length, longest first
 }
 
 type subjectPrefix struct{ prefix, topic string }
 
-// Topic returns the topic of a subject, given without its context. It reports false if no entry matches.
+// Topic returns the topic of a subject. The subject must not include a registry context (":.name:"). It reports false if no
+// entry matches.
 func (s Subjects) Topic(subject string) (topic string, ok bool) {
 	if topic, ok := s.whole[subject]; ok {
 		return topic, true

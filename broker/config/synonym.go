@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// synonym is one of several keys for the same setting. factor converts its unit to that of the first key.
+// synonym is one of several keys for the same setting, such as log.retention.ms and log.retention.hours. Multiplying its
+// value by factor gives the value in the unit of the first of these keys.
 type synonym struct {
 	name   string
 	factor int64

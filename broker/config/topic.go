@@ -127,7 +127,8 @@ func (t topicView) parsed(name string) any {
 	return t.c.topicParsed[name]
 }
 
-// parseDefaults parses the values that topics and groups take from this broker, once for all of them.
+// parseDefaults parses the values that topics and groups take from this broker, so that they are not parsed again for each
+// topic or group.
 func (c *Config) parseDefaults() {
 	c.groupDefault = c.groupSettings(nil)
 	c.topicParsed = make(map[string]any, len(Keys(ScopeTopic)))
@@ -169,8 +170,8 @@ func (t topicView) unlimited(name string) time.Duration {
 	return t.millis(name)
 }
 
-// timestampMax returns message.timestamp.<side>.max.ms. If that has its default value, ours or that of Kafka 3.9, and
-// the deprecated message.timestamp.difference.max.ms is set, it returns the latter.
+// timestampMax returns message.timestamp.<side>.max.ms. The deprecated message.timestamp.difference.max.ms replaces it if
+// the deprecated key is set and the newer key still has a default value (that of Barnabas or that of Kafka 3.9).
 func (t topicView) timestampMax(side string) time.Duration {
 	name := "message.timestamp." + side + ".max.ms"
 	n := t.long(name)

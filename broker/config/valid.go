@@ -24,13 +24,13 @@ const (
 
 const noMax = math.MaxFloat64
 
-// Valid is the rule for the values of a key, as data.
+// Valid describes which values a key accepts.
 type Valid struct {
 	Kind     ValidKind
-	Min, Max float64  // of ValidRange, both allowed; Max noMax means no upper bound
-	Values   []string // of ValidOneOf, ValidOneOfFold, ValidListOf
-	Or       []string // values allowed beside the range
-	Text     string   // the rule as keys.json has it
+	Min, Max float64  // for ValidRange: the inclusive bounds; Max is noMax if there is no upper bound
+	Values   []string // for ValidOneOf, ValidOneOfFold and ValidListOf: the allowed values
+	Or       []string // for ValidRange: values that are allowed although they are outside the range
+	Text     string   // the rule as written in keys.json
 }
 
 // String returns the rule as Kafka's own documentation writes it, or "" if any value will do.

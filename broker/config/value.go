@@ -20,8 +20,8 @@ func (k *Key) Check(value string) error {
 	return err
 }
 
-// Bool reads the value of a boolean key as the broker does: in any case, without outer white
-// space, and nothing but true and false.
+// Bool parses the value of a boolean key as the broker does. It accepts only true and false, ignoring letter case and
+// surrounding white space.
 func (k *Key) Bool(value string) (bool, error) {
 	v, err := k.parse(value)
 	if err != nil {
@@ -34,8 +34,8 @@ func (k *Key) Bool(value string) (bool, error) {
 	return on, nil
 }
 
-// valueError reports a value that breaks a rule. shown is the value as Apache prints it: a number in its parsed form,
-// and of a list only the invalid element.
+// valueError reports a value that breaks a rule. shown is the value as Apache prints it: a number appears in its parsed
+// form, and for a list only the invalid element appears.
 type valueError struct {
 	shown  string
 	reason string
@@ -326,8 +326,8 @@ func splitHostPort(s string) (host string, port int, ok bool) {
 	return host, port, host != ""
 }
 
-// knownVersion reports whether a release of Kafka is known. It accepts short forms (2.8, 0.10.0), patch releases (2.8.1)
-// and IV forms (2.8-IV1). It does not check how many IVs the release had.
+// knownVersion reports whether s names a known release of Kafka. It accepts short forms (2.8, 0.10.0), patch releases
+// (2.8.1) and internal versions (2.8-IV1). It does not check that the release had an internal version with that number.
 func knownVersion(s string) bool {
 	segments := strings.Split(s, ".")
 	want := 2

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// view builds the typed view. It takes the listeners from an earlier view if the settings give none, because listeners
-// do not change while a broker runs.
+// view builds the [Broker] struct, which holds the settings as typed fields. If the settings yield no listeners, it keeps
+// those of the previous struct (the argument before), because listeners do not change while a broker runs.
 func (c *Config) view(before *Broker) *Broker {
 	b := new(Broker)
 	fill(reflect.ValueOf(b).Elem(), c.parsed)
@@ -44,8 +44,9 @@ func (c *Config) view(before *Broker) *Broker {
 	return b
 }
 
-// fill sets the fields of a struct that have a tag with the name of a key, and those of the structs in it. parsed returns
-// the value of a key, or nil if it is unset. A number becomes a duration in the unit of its key.
+// fill sets each struct field that has a `key` tag to the value of that key, and descends into nested structs. The function
+// parsed returns the value of a key, or nil if the key is unset. For a time.Duration field, the unit is taken from the
+// suffix of the key's name.
 func fill(into reflect.Value, parsed func(key string) any) {
 	for i := range into.NumField() {
 		field, key := into.Field(i), into.Type().Field(i).Tag.Get("key")
@@ -110,7 +111,7 @@ func (c *Config) groupSettings(own map[string]string) (s GroupSettings) {
 	return s
 }
 
-// assignors returns the short names of the assignors, which 3.9 writes as classes.
+// assignors returns the short names of the consumer group assignors. Kafka 3.9 configures them by class name.
 func (c *Config) assignors() []string {
 	var short []string
 	for _, a := range c.list("group.consumer.assignors") {
