@@ -35,7 +35,7 @@ type brokerRow struct {
 	brokerInfo
 	recorder.Load        // counts only the topics that the user may see
 	Bytes         int64  // total size of the broker's replicas; -1 if unknown
-	Version       string // empty: not known
+	Version       string // the broker's program version; empty if unknown
 	Listeners     []recorder.Listener
 }
 
@@ -119,8 +119,9 @@ func (all answers) certificates(now time.Time) (found []certificate) {
 	return found
 }
 
-// certificateTroubles warns of the first certificate that a listener presents and that expires soon. Trusted certificates
-// appear only on the brokers page, because trust stores often hold authorities that no client uses any more.
+// certificateTroubles returns a warning for the overview page if a certificate that a listener presents expires soon. It
+// reports only the first such certificate. Certificates in trust stores appear only on the brokers page, because trust
+// stores often hold authorities that no client uses any more.
 func certificateTroubles(all []certificate) []trouble {
 	for _, c := range all {
 		if c.Soon() && c.Role != "trusted" {

@@ -31,7 +31,7 @@ type change struct {
 // field is an input field of a change form.
 type field struct {
 	Name, Label, Value, Help string
-	Kind                     string // text, lines or password; empty: one of Options
+	Kind                     string // "text", "lines" or "password"; empty for a choice among Options
 	Options                  []string
 	Required                 bool
 }
@@ -70,7 +70,7 @@ func commandWith(command string, arguments []string, options ...string) string {
 	return commandLine(slices.Concat(strings.Fields(command), arguments, options)...)
 }
 
-// entries returns the lines of a field that are not empty, without spaces around them.
+// entries returns the non-empty lines of a form field, with surrounding spaces removed.
 func entries(text string) (all []string) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {

@@ -24,7 +24,7 @@ func (v *visit) deleteACL() error {
 	q := v.r.URL.Query()
 	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")), Permission: acl.ParsePermission(q.Get("permission")),
 		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
-	// The request is a filter, so a wildcard value would delete more ACLs than the page shows.
+	// DeleteACLs takes a filter, so a value such as "any" would delete more ACLs than the page shows.
 	if b.ResourceType <= acl.AnyResource || b.PatternType < acl.Literal || b.Operation <= acl.AnyOperation || b.Permission <= acl.AnyPermission {
 		return inputError("the URL does not specify an ACL")
 	}
@@ -58,7 +58,7 @@ func (v *visit) deleteACL() error {
 		}})
 }
 
-// scramMechanisms are the names of the mechanisms, by their number in requests.
+// scramMechanisms are the names of the mechanisms, indexed by the mechanism's number in Kafka's protocol.
 var scramMechanisms = []string{1: auth.MechanismScramSHA256, 2: auth.MechanismScramSHA512}
 
 // scramIterations is the SCRAM iteration count for new passwords. The command "barnabas user create" uses the same number.

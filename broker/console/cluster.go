@@ -19,8 +19,8 @@ import (
 
 // Conn sends the requests of one person to one broker. After an error it is closed.
 type Conn interface {
-	// Request sends a request and returns the response. If the broker does not serve the request's version, it sends the
-	// highest version that the broker supports.
+	// Request sends a request and returns the response. If the broker does not support the request's version, Request uses
+	// the highest version that the broker supports.
 	Request(context.Context, kmsg.Request) (kmsg.Response, error)
 	Close() error
 }
@@ -171,11 +171,11 @@ type brokerInfo struct {
 	Away    bool // the controller has fenced it
 }
 
-// clusterInfo is what every user may know of the cluster.
+// clusterInfo is the information about the cluster that every user may see.
 type clusterInfo struct {
 	ID         string
 	Controller int32
-	Brokers    []brokerInfo // by id
+	Brokers    []brokerInfo // sorted by id
 }
 
 // toLive returns a separate copy of a request for each unfenced broker. Copies are needed because sending a request may
@@ -297,9 +297,9 @@ const (
 	atEnd   = -1
 )
 
-// offsets asks the leaders of the wanted partitions for their offsets at a time, or at atStart or atEnd. A partition is
-// missing from the result if it has no such offset or no leader, or if the request for it failed. Only the last case yields
-// an error.
+// offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
+// atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
+// Only the last case yields an error.
 func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
 	parts := map[int32]*kmsg.ListOffsetsRequest{}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {

@@ -11,14 +11,14 @@ import (
 	"unicode/utf8"
 )
 
-// content is a key, a value or a part of it, as a page shows it.
+// content is a record's key, value or header value, formatted for display.
 type content struct {
 	Null  bool
 	Size  int
 	Cut   bool   // Text is truncated
-	Form  string // text, JSON, hex, or the kind of its schema
+	Form  string // "text", "JSON", "hex", or the schema type, such as "Avro"
 	Text  string
-	Short string // one line, for a list
+	Short string // a one-line excerpt for the record list
 
 	Schema    int    // id of the schema that it was decoded with, or 0
 	Undecoded string // why decoding failed, if the data looks as if it has a schema

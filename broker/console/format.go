@@ -29,8 +29,8 @@ var functions = template.FuncMap{
 		}
 		return path
 	},
-	// link adds query parameters to a path. It builds the whole URL, because html/template would escape the & between the
-	// parameters in a partial one.
+	// link adds query parameters to a path. It builds the whole URL: if a template inserted only the query string,
+	// html/template would escape the & between the parameters.
 	"link": func(path string, pairs ...any) string {
 		words := make([]string, len(pairs))
 		for i := range pairs {
@@ -112,7 +112,7 @@ func visible(s string) string {
 	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`)
 }
 
-// sentence begins a text with a capital letter and ends it with a full stop.
+// sentence capitalizes the first letter of s and adds a full stop if there is none.
 func sentence(s string) string {
 	if s == "" {
 		return ""

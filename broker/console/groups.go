@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// groupsOnPage is small enough that a page can show the lag of its groups.
+// groupsOnPage is the number of groups listed on one page. It is small because the page computes the lag of each group.
 const groupsOnPage = 50
 
 // groupRow is a group in the list.
@@ -27,7 +27,7 @@ type groupRow struct {
 	Lag   int64 // -1: not known
 }
 
-// groupsPage is a part of the list of groups.
+// groupsPage is one page of the list of groups.
 type groupsPage struct {
 	Find  string
 	From  string
@@ -36,7 +36,7 @@ type groupsPage struct {
 	Rows  []groupRow
 }
 
-// listGroups returns the groups that the person may see, by id.
+// listGroups returns the groups that the person may see, sorted by id.
 func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
 	err = askEach(c, toLive(info, latest(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
 		if err := denied(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
@@ -91,7 +91,7 @@ type position struct {
 	Topic      string
 	Partition  int32
 	Committed  int64 // -1 if no offset is committed
-	Start, End int64 // of the partition; -1: not known
+	Start, End int64 // the partition's start and end offsets; -1 if unknown
 	Lag        int64 // -1: not known
 	Member     string
 	Chart      *chart // chart of the lag over time; nil if none has been recorded
@@ -99,7 +99,7 @@ type position struct {
 
 type groupPositions struct {
 	coordinator int32
-	all         []position // by topic and partition
+	all         []position // sorted by topic and partition
 	err         error
 }
 
@@ -201,11 +201,11 @@ func (c *cluster) addEnds(groups map[string]*groupPositions) error {
 }
 
 const (
-	positionsShown = 1000 // rows of a page about one group
+	positionsShown = 1000 // maximum number of partitions, and of members, on a group's page
 	maxMoves       = 5000 // maximum number of offsets that one reset form can change
 )
 
-// groupPage is one group.
+// groupPage is the data for the page about one group.
 type groupPage struct {
 	ID          string
 	State       string
@@ -214,16 +214,16 @@ type groupPage struct {
 	Coordinator int32
 	Members     []memberRow
 	Positions   []position
-	More        int // positions that are not shown
+	More        int // number of positions that are not shown
 	Lag         int64
 	Charts      []chart
 	Incomplete  bool     // see overviewPage.Incomplete
 	Live        bool     // the browser reloads the page periodically
-	Topics      []string // with committed offsets
+	Topics      []string // the topics for which the group has committed offsets
 	Reset       resetForm
 	Plan        []move // what a reset would change
 	Planned     bool   // a preview of a reset was requested
-	Moved       int    // offsets that a reset has just changed
+	Moved       int    // number of offsets that a reset has just changed
 	Failure     *failure
 }
 

@@ -30,11 +30,11 @@ const pageTimeout = 20 * time.Second
 // Options of a Handler. All are required.
 type Options struct {
 	NodeID  int32
-	Version string // of this program
+	Version string // the version of this program
 	Logger  *slog.Logger
-	// Registry returns a client of the cluster's schema registry, whose requests have the rights of a caller.
+	// Registry returns a client of the cluster's schema registry. Its requests are authorized as the caller who.
 	Registry func(who *request.Caller) (*sr.Client, error)
-	// Connect returns a connection to a broker, whose requests have the rights of a caller.
+	// Connect returns a connection to a broker. Requests on the connection are authorized as the caller who.
 	Connect func(ctx context.Context, who *request.Caller, broker int32) (Conn, error)
 }
 
@@ -155,7 +155,7 @@ func (h *Handler) asset(w http.ResponseWriter, r *http.Request, name string) {
 // page is the data for the layout template, which surrounds the body of every page.
 type page struct {
 	Title    string
-	Section  string // of the navigation
+	Section  string // the entry of the navigation menu to highlight
 	User     string // empty: not logged in
 	Session  bool   // the user can log out
 	MayLogIn bool

@@ -79,7 +79,8 @@ func merge(into, c recorder.Curve, f recorder.Figure, step, own time.Duration) r
 		if age == len(into) {
 			into = append(into, 0)
 		}
-		// use the maximum: every broker counts the same partitions, and the chart shows the fullest disk
+		// Two metrics are not summed. Every broker reports the same cluster-wide number of under-replicated partitions, and
+		// the disk chart shows the fullest disk.
 		if f == recorder.UnderReplicated || f == recorder.DiskUsed {
 			into[age] = max(into[age], c[at])
 		} else {

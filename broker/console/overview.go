@@ -20,13 +20,13 @@ const diskNearlyFull = 85
 // trouble is a current problem of the cluster, with advice on how to fix it.
 type trouble struct {
 	Severe  bool   // clients are refused or records are at risk
-	Text    string // what is wrong, a sentence
-	Help    string // what to do, a sentence
+	Text    string // a sentence that says what is wrong
+	Help    string // a sentence that says what to do
 	Command string // a command that shows details or fixes the problem
 	Link    string // URL of the page that shows the problem
 }
 
-// overviewPage is the state of the cluster, as far as the person may know it.
+// overviewPage is the data for the overview page: the state of the cluster, limited to what the user may see.
 type overviewPage struct {
 	Cluster    *clusterInfo
 	Troubles   []trouble
@@ -35,9 +35,9 @@ type overviewPage struct {
 	Partitions int
 	Groups     int // -1: not known
 	Disks      []disk
-	Charts     []chart   // none before the first sample
+	Charts     []chart   // empty until the brokers have taken their first sample of the metrics
 	Incomplete bool      // some data is missing from the charts because a broker's metric history was full
-	Hidden     []failure // what the person may not see
+	Hidden     []failure // one error for each part of the page that the user may not see
 }
 
 // disk is a data directory of a broker.

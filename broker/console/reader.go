@@ -25,7 +25,7 @@ type reader struct {
 	last    bool // keep the last records, not the first
 	budget  *int // bytes that the page may still read
 
-	rows   []recordRow // in no order
+	rows   []recordRow // the matching records, in no particular order
 	found  int         // number of records stored in rows, including overwritten ones
 	seen   int64
 	next   int64 // the offset after the last record examined

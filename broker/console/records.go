@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// MaxResponseBytes bounds what is read of one response. A larger batch of records is not shown.
+	// MaxResponseBytes is the largest broker response that the console reads. A larger batch of records is not shown.
 	MaxResponseBytes = 8 << 20
 
 	fetchBytes        = 1 << 20   // maximum size of one fetch from a partition
@@ -87,8 +87,8 @@ type recordRow struct {
 	Headers   []headerRow
 	Size      int
 
-	HeadersLeftOut  int  // behind those in Headers
-	HeadersTooLarge bool // none is shown
+	HeadersLeftOut  int  // number of further headers that are not in Headers
+	HeadersTooLarge bool // the headers exceed headerBytes, so none is shown
 }
 
 // Size64 returns the size as an int64, which the template function "bytes" requires.
@@ -99,15 +99,15 @@ type headerRow struct {
 	Value content
 }
 
-// recordsPage is a part of a topic's records.
+// recordsPage is the data for a page that lists records of a topic.
 type recordsPage struct {
 	Topic      string
 	Partitions int
-	Partition  string // empty: all
-	From       string // newest, oldest, offset or time
-	At         string // the offset or the time
+	Partition  string // the partition to show; empty for all partitions
+	From       string // where to start reading: "newest", "oldest", "offset", "before" or "time"
+	At         string // the offset or the time that From refers to
 	Find       string
-	Key        string // empty: any
+	Key        string // show only records with this key; empty matches any key
 	KeyIn      int32  // the partition that Kafka's clients choose for Key
 	Live       bool   // the browser keeps reloading the newest records
 	Ends       string // digest of the partitions' start and end offsets, to detect changes
@@ -124,9 +124,9 @@ type recordsPage struct {
 type slice struct {
 	partition   int32
 	leader      int32
-	start, end  int64 // of the partition
+	start, end  int64 // the partition's start and end offsets
 	first, last int64
-	until       int64 // the initial value of last, which reading backward lowers
+	until       int64 // the initial value of the field last; reading backward lowers that field
 	oldestMs    int64 // the lowest timestamp that was read
 	unread      int64 // the offset at which the page's read budget ran out; -1 if it did not
 }
@@ -171,7 +171,7 @@ func endsOf(all []slice) string {
 // Searches reports whether the page leaves out records that do not match.
 func (p *recordsPage) Searches() bool { return p.Find != "" || p.Key != "" }
 
-// command returns the command line that prints about the same records.
+// command returns the command line that prints approximately the same records.
 func (p *recordsPage) command() string {
 	var words []string
 	if p.Partition != "" {
@@ -275,7 +275,8 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			all = append(all, s)
 		}
 	}
-	if p.Key != "" { // producers may choose any partition, but this one is read first
+	// Read the key's default partition first. The others are read too, because a producer may choose any partition.
+	if p.Key != "" {
 		p.KeyIn = partitionOf([]byte(p.Key), p.Partitions)
 		if i := slices.IndexFunc(all, func(s slice) bool { return s.partition == p.KeyIn }); i > 0 {
 			all[0], all[i] = all[i], all[0]
@@ -291,7 +292,8 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 	return all, nil
 }
 
-// parseTime reads a time as forms send it, in UTC, or as people write it.
+// parseTime parses an absolute time, which is in UTC unless it has a zone, or a negative duration such as -1h, which is
+// relative to the current time.
 func parseTime(s string) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02 15:04", time.DateOnly} {
 		if t, err := time.Parse(layout, s); err == nil {
@@ -421,7 +423,7 @@ func (p *recordsPage) neighbours(s *slice, backward bool) {
 	}
 }
 
-// recordPage is one record.
+// recordPage is the data for the detail page of one record.
 type recordPage struct {
 	Topic string
 	recordRow

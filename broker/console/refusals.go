@@ -14,7 +14,7 @@ import (
 
 const refusalsOnPage = 200
 
-// refusalsPage lists the refusals of the last hour.
+// refusalsPage lists the requests that authorization denied in the last hour.
 type refusalsPage struct {
 	Find   string
 	Rows   []refusalRow // the newest first
@@ -27,14 +27,15 @@ type refusalRow struct {
 	Broker int32
 }
 
-// remedy is what would allow something that is refused.
+// remedy tells an administrator how to allow an action that was denied.
 type remedy struct {
 	Text    string
 	Command string // may be empty
-	Link    string // to the form that does the same; may be empty
+	Link    string // URL of the form that does the same as Command; may be empty
 }
 
-// remedyFor returns the ACL to add for an action, or the denial to delete.
+// remedyFor returns the remedy for a denied action: to delete the Deny ACL (the argument denial) if there is one, and
+// otherwise to add an Allow ACL.
 func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 	if denial != nil {
 		return &remedy{"Delete the denial", denial.DeleteCommand(), deleteLink(denial)}

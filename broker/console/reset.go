@@ -14,15 +14,16 @@ import (
 
 // resetForm is the form that moves the committed offsets of a group.
 type resetForm struct {
-	Topic   string // empty: all
+	Topic   string // the topic to reset; empty for all topics
 	To      string // earliest, latest, offset or time
 	At      string
 	Command string
 
-	partitions []string // the partitions of Topic with committed offsets; empty if all have one
+	// partitions lists the partitions of Topic that have a committed offset. It is empty if every partition has one.
+	partitions []string
 }
 
-// move is a committed offset that changes.
+// move is a planned change of one committed offset.
 type move struct {
 	Topic     string
 	Partition int32
@@ -73,7 +74,9 @@ func (v *visit) reset() error {
 			return v.seeOther("/group", "id", id, "moved", strconv.Itoa(len(p.Plan)))
 		}
 		if len(p.Plan) > 0 {
-			p.Reset.Command = "" // the form with the plan does not say how the plan was made
+			// The submitted form contains only the resulting offsets, not the chosen target, so no command line can be
+			// shown.
+			p.Reset.Command = ""
 		}
 	} else {
 		p.Plan, err = v.plan(p)

@@ -12,8 +12,8 @@ import (
 
 const (
 	decodeTimeout = 5 * time.Second // time limit per page, counted from the first record that has a schema id
-	// maxSchemas limits how many schemas one page requests. Arbitrary binary data can look like a schema id, and each record
-	// like a different one.
+	// maxSchemas limits how many schemas one page requests. Arbitrary binary data can look as if it began with a schema id,
+	// and that id may differ in every record.
 	maxSchemas    = 50
 	decodedInList = 64 << 10 // maximum size of the JSON of a key or value that is listed or searched
 )
@@ -26,7 +26,7 @@ type decoder struct {
 	schemas *serde.Schemas // created on first use, when some data contains a schema id
 	until   time.Time
 	asked   map[int]bool
-	spent   bool // some data was left as it is because of decodeTimeout or maxSchemas
+	spent   bool // some data was not decoded because decodeTimeout or maxSchemas was reached
 }
 
 var errSpent = fmt.Errorf("the page has reached its time limit for decoding, or needs more than %d schemas", maxSchemas)

@@ -19,7 +19,7 @@ type securityPage struct {
 	Users     []userRow
 	MoreUsers int // number of matching users that are not shown
 	ACLs      []aclRow
-	Total     int // ACLs that match
+	Total     int // number of ACLs that match Find
 	Hidden    []failure
 }
 
@@ -121,7 +121,8 @@ func (v *visit) acls(f acl.Filter) (all []aclRow, err error) {
 // formTypes are the types of resources that forms offer.
 var formTypes = []acl.ResourceType{acl.TopicResource, acl.GroupResource, acl.ClusterResource, acl.TransactionalIDResource}
 
-// formChoices returns the names of the operations, starting with first, and the names of formTypes.
+// formChoices returns the options for an ACL form: the names of the operations, starting with the operation first, and the
+// names of the resource types in formTypes.
 func formChoices(first acl.Operation) (operations, types []string) {
 	for op := first; op <= acl.IdempotentWrite; op++ {
 		operations = append(operations, op.Name())

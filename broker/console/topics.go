@@ -26,13 +26,13 @@ type topicRow struct {
 	Partitions int
 	Replicas   int // replication factor
 	Leaderless int
-	Behind     int // partitions with replicas that are not in sync
+	Behind     int // number of under-replicated partitions
 	Bytes      int64
 	Rate       int64   // records written per minute; -1: not known
 	held       []int32 // the topic's partition numbers, used to request their sizes
 }
 
-// topicsPage is a part of the list of topics.
+// topicsPage is one page of the list of topics.
 type topicsPage struct {
 	Find  string
 	Only  string // "trouble", "internal" or ""
@@ -125,16 +125,16 @@ func (v *visit) sizes(info *clusterInfo, rows []topicRow) error {
 	})
 }
 
-// topicPage is one topic.
+// topicPage is the data for the page about one topic.
 type topicPage struct {
 	Name       string
 	Internal   bool
-	Count      int // partitions
+	Count      int // number of partitions
 	Replicas   int
-	Records    int64 // between the first and the last offset of the shown partitions
+	Records    int64 // end offset minus start offset, summed over the partitions shown
 	Bytes      int64 // -1: not known
 	Partitions []partitionRow
-	Previous   string // first partition of the page before; empty: there is none
+	Previous   string // first partition of the previous page; empty if there is none
 	Next       string
 	Charts     []chart
 	Incomplete bool // see overviewPage.Incomplete
@@ -149,7 +149,7 @@ type partitionRow struct {
 	Replicas   []int32
 	ISR        []int32
 	Start, End int64 // -1: not known
-	Bytes      int64 // of the leader's replica; -1: not known
+	Bytes      int64 // size of the leader's replica; -1 if unknown
 }
 
 // Missing returns the replicas that are not in sync.

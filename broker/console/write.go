@@ -22,14 +22,14 @@ type writePage struct {
 	Key        string
 	Value      string
 	Headers    string // name=value, one a line
-	Delete     bool   // no value: the record deletes its key in a compacted topic
+	Delete     bool   // write a null value (a tombstone), which deletes the key in a compacted topic
 	Command    string
 	Written    string // partition and offset of the record just written
 	WrittenAt  string
 	Failure    *failure
 }
 
-// LastPartition returns the highest number of a partition.
+// LastPartition returns the number of the topic's last partition.
 func (p *writePage) LastPartition() int { return p.Partitions - 1 }
 
 func (v *visit) writePage() (*writePage, *topicParts, error) {
@@ -152,7 +152,7 @@ func choosePartition(p *writePage, t *topicParts) (int32, error) {
 	return led[rand.IntN(len(led))], nil
 }
 
-// partitionOf returns the partition that Kafka's clients choose for a key: by its hash, murmur2 with Kafka's seed.
+// partitionOf returns the partition that Kafka's clients choose for a key. It hashes the key with murmur2 and Kafka's seed.
 func partitionOf(key []byte, partitions int) int32 {
 	const m = 0x5bd1e995
 	h := uint32(0x9747b28c) ^ uint32(len(key))

@@ -37,16 +37,18 @@ type Question struct {
 type Answer struct {
 	Version   string
 	Listeners []Listener
-	Bytes     int64 // of all replicas; -1 if not requested or not permitted
+	Bytes     int64 // total size of the broker's replicas; -1 if not requested or not permitted
 	Refusals  []Refusal
 	Census    *Census
-	Found     []string // names of topics
+	Found     []string // names of the topics that Question.Search found
 
-	Interval   time.Duration // between two values of a curve
+	Interval   time.Duration // time between two consecutive samples of a curve
 	Curves     map[Figure]Curve
 	Partitions []PartitionLag   // omits partitions that have had no lag
 	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
-	Incomplete bool             // the history had no room for some series, so a missing one may not be zero
+	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
+	// its values were zero.
+	Incomplete bool
 }
 
 // Listener is the state of a listener.
@@ -58,7 +60,7 @@ type Listener struct {
 
 // Certificate is a certificate that a listener presents or trusts.
 type Certificate struct {
-	Role     string // key, chain or trusted
+	Role     string // "key" (the listener's own certificate), "chain" or "trusted"
 	Subject  string
 	NotAfter time.Time
 }

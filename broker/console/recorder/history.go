@@ -11,26 +11,28 @@ const (
 	// Samples is the number of samples that the history keeps of each metric.
 	Samples = 180
 
-	// Limits on the number of time series for group lag and for topics. A reserve of the same size lets the total reach
-	// twice these numbers; see package places.
+	// Limits on the number of time series for group lag and for topics. They are soft limits: package places keeps a
+	// reserve of the same size, so that one group or topic cannot crowd out the others. The total can reach twice these
+	// numbers.
 	lagSeries   = 6000
 	topicSeries = 3000
 
-	// MaxBytes is the most memory that the history and the refusals take, without the names of groups and topics.
+	// MaxBytes is an upper bound on the memory of the history and the refusals, not counting the names of groups and
+	// topics.
 	MaxBytes = 10 << 20
 )
 
-// Figure is a metric that has a value in each sample.
+// Figure identifies one of the metrics that are sampled.
 type Figure uint8
 
 // The metrics that are recorded. Rates are per minute, so that those of slow topics do not round to zero.
 const (
-	BytesIn         Figure = iota // per minute, of a topic
-	BytesOut                      // likewise
-	RecordsIn                     // likewise
+	BytesIn         Figure = iota // bytes written to a topic per minute
+	BytesOut                      // bytes read from a topic per minute
+	RecordsIn                     // records written to a topic per minute
 	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
 	Lag                           // records of a partition that a group has not committed
-	DiskUsed                      // percent of the broker's fullest disk
+	DiskUsed                      // usage of the broker's fullest disk, in percent
 	figures
 )
 
@@ -48,7 +50,7 @@ type reading struct {
 	value int64 // negative if unknown; the previous value is then repeated
 }
 
-// series is a ring of values. Sample n is at n % Samples.
+// series is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
 type series struct {
 	values [Samples]small
 	used   int // number of the last sample whose value was above zero
@@ -72,8 +74,8 @@ type history struct {
 	mu     sync.RWMutex
 	series map[key]*series
 	count  int                   // samples taken so far
-	lags   places.Places[string] // by group
-	topics places.Places[string] // by topic
+	lags   places.Places[string] // counts and limits the lag series of each group
+	topics places.Places[string] // counts and limits the other series of each topic
 }
 
 func newHistory() *history {
@@ -139,7 +141,7 @@ func (h *history) putLocked(r reading) bool {
 // Curve holds the most recent samples of one metric, newest first.
 type Curve []int64
 
-// curveLocked returns a curve of zeros as long as the history.
+// curveLocked returns a curve that has one zero for each sample in the history.
 func (h *history) curveLocked() Curve { return make(Curve, min(h.count, Samples)) }
 
 // sumLocked adds the values of a series to a curve, which may be shorter than the history.

@@ -11,14 +11,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// maxNameBytes is the length of the longest name of a group, a resource or a principal that is kept.
+// maxNameBytes limits the names of groups, resources and principals. Data about longer names is not recorded individually.
 const maxNameBytes = 512
 
 // Options of a Recorder. All are required.
 type Options struct {
 	Context  *request.Context
-	Version  string        // of this program
-	Interval time.Duration // between two samples
+	Version  string        // the version of this program
+	Interval time.Duration // time between two samples
 	Logs     *log.Manager
 	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
 	// if it is not known.
@@ -27,7 +27,7 @@ type Options struct {
 	Listeners func() []Listener
 }
 
-// Recorder is the history and the refusals of one broker.
+// Recorder records one broker's metric history and its authorization failures (refusals).
 type Recorder struct {
 	opts     Options
 	history  *history

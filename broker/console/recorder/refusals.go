@@ -33,9 +33,9 @@ type Refusal struct {
 	DryRun    bool // the most recent denial was only reported, not enforced
 
 	// The fields below are set only in an Answer. They reflect the current ACLs.
-	Allowed bool         // it would not be refused again
+	Allowed bool         // the action is allowed now
 	Denial  *acl.Binding // the ACL that denies it, if there is one
-	NoACL   bool         // no ACL can allow it
+	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
 }
 
 // refused is the key under which repeated refusals are merged.
@@ -57,7 +57,7 @@ type client struct {
 type refusals struct {
 	mu       sync.Mutex
 	byKey    map[refused]*list.Element
-	byClient map[client]*list.List // of *Refusal, the oldest first; never empty
+	byClient map[client]*list.List // each list holds *Refusal, oldest first, and is never empty
 	places   places.Places[client]
 	swept    time.Time
 }

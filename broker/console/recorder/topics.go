@@ -73,14 +73,14 @@ func census(image *metadata.Image, may rights) *Census {
 	return c
 }
 
-// MaxFound is the number of topics that a Search finds at most.
+// MaxFound is the maximum number of topics that a Search returns.
 const MaxFound = 101
 
 // Search selects topics that a person may describe, in the order of their names.
 type Search struct {
 	From     string // names that sort before From are skipped
 	Part     string // substring of the name, case-insensitive
-	Trouble  bool   // only topics with a partition that is leaderless or behind, internal or not
+	Trouble  bool   // only topics with a leaderless or under-replicated partition, including internal topics
 	Internal bool   // only internal topics instead of only ordinary ones; ignored with Trouble
 }
 
