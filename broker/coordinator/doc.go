@@ -2,9 +2,9 @@
 //
 // A coordinator keeps its state in an internal topic. A key, such as a group id, belongs to the partition that its Java
 // hash selects, and the broker that leads the partition coordinates the key. A [Runtime] has a [Partition] for each
-// partition that this broker leads, and a [Machine] has the state of one partition and the rules for it. The machine
-// decides: it gets an event and returns the records to write, the answers and other effects. The runtime does the rest, in
-// the same way for every kind of coordinator:
+// partition that this broker leads, and a [Machine] holds the state of one partition and the rules for changing it. The
+// machine makes the decisions: it gets an event and returns the records to write, the answers and other effects. The
+// runtime does the rest, in the same way for every kind of coordinator:
 //
 //  1. When this broker becomes the leader of a partition, the runtime reads the partition into a new machine. Then it waits
 //     until everything that it has read is replicated. Until then requests are refused with COORDINATOR_LOAD_IN_PROGRESS.

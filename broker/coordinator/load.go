@@ -10,8 +10,8 @@ import (
 // LoadRetry is the pause after a load that has failed.
 const LoadRetry = 5 * time.Second
 
-// epochRetry is the pause after a load that failed because a new leader epoch began. It is short because this broker must
-// still be the leader: otherwise the partition would have resigned.
+// epochRetry is the pause after a load that failed because a new leader epoch began. It is short because the retry is
+// likely to succeed: if this broker had lost the leadership, [Runtime.Resign] would end the load.
 const epochRetry = 100 * time.Millisecond
 
 // load loads the partition, and retries until it succeeds or the partition has resigned.
@@ -46,8 +46,8 @@ func (p *Partition[M, W]) load() {
 }
 
 // tryLoad reads the partition into a new machine, waits until everything that it read is replicated, and starts serving
-// requests. It releases its slot in the semaphore Runtime.readers before that wait, which can last as long as other brokers
-// are down.
+// requests. The wait can last as long as other brokers are down, so tryLoad first releases its slot in the semaphore
+// Runtime.readers. Other partitions can then be read.
 func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	r := p.runtime
 	m, epoch := r.opts.New(p), p.LeaderEpoch()
@@ -59,7 +59,7 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	}
 	p.mu.Lock()
 	if p.status == loading {
-		p.machine, p.hasMachine = m, true // lets Partition.Look see the state already
+		p.machine, p.hasMachine = m, true // lets Partition.Look read the state before it is replicated
 	}
 	p.mu.Unlock()
 	replicated := make(chan error, 1)

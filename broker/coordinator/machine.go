@@ -40,7 +40,7 @@ type Write interface {
 	Transaction() *Transaction
 }
 
-// Transaction is the transaction of a write.
+// Transaction identifies the producer transaction that a write belongs to.
 type Transaction struct {
 	Producer     protocol.Producer
 	Verification any // proof that the partition is in the transaction; passed to the storage
@@ -67,7 +67,7 @@ type Loaded struct {
 	Failure error // the error for the first skipped record
 }
 
-// Storage is an internal topic.
+// Storage reads and writes the internal topic that holds a coordinator's state.
 type Storage interface {
 	// PartitionCount returns the number of partitions of the topic, 0 while it does not exist.
 	PartitionCount() int32
@@ -80,9 +80,9 @@ type Storage interface {
 	// ends or when the leadership is lost.
 	Load(ctx context.Context, partition int32, fn func(batch []byte) error) error
 
-	// Append appends one batch to a partition that this broker leads, and calls done exactly once, maybe before it returns:
-	// with the offset of the first record when the high watermark has passed the batch, or with an error. At most one Append
-	// of a partition is under way.
+	// Append appends one batch to a partition that this broker leads, and calls done exactly once, possibly before Append
+	// returns. The callback gets either an error or, once the high watermark has passed the batch, the offset of the first
+	// record. At most one Append of a partition is under way.
 	//
 	// The error is ErrRequestTimedOut or ErrNotEnoughReplicasAfterAppend if the batch is in the log but was not replicated
 	// within the timeout. After ErrNotLeaderOrFollower, the next leader may or may not have the batch. After any other

@@ -33,7 +33,7 @@ type Partition[M Machine[W], W Write] struct {
 	mu         sync.Mutex
 	status     status
 	machine    M     // Invariant: while active, all records that it was loaded from are replicated
-	hasMachine bool  // already set while waiting for that replication; see Look
+	hasMachine bool  // set once the log has been read, even before it is replicated; see Look
 	deferred   []any // events that arrived while loading and must not be lost
 
 	queue     []W // writes that are not appended yet
@@ -43,7 +43,7 @@ type Partition[M Machine[W], W Write] struct {
 	replies   []func()
 	working   bool // Invariant: one goroutine at a time works on the queues, see work
 
-	builder protocol.BatchBuilder // builds the batch below for the current append
+	builder protocol.BatchBuilder // encodes the records of the current append into the field batch
 	batch   []byte
 }
 
@@ -158,7 +158,7 @@ func (p *Partition[M, W]) work() {
 		if continued || p.working {
 			return
 		}
-		p.working = true // the runtime is closed, and what is queued still has to be answered
+		p.working = true // the runtime is closed, so continue here: queued requests still need answers
 	}
 	p.working = false
 }
@@ -277,7 +277,8 @@ func (p *Partition[M, W]) appended(offset int64, err error) {
 	p.mu.Unlock()
 	if err != nil && records > 0 {
 		r.stats.appendsFailed.Add(1)
-		// A change of the leader is no reason for a warning, nor is the refusal of a client's transaction.
+		// Do not warn about a leader change, or about a write that belongs to a client's transaction. Both can fail in
+		// normal operation.
 		if !transactional && CodeOf(err) != protocol.ErrNotLeaderOrFollower && r.failures.Allow() {
 			r.opts.Logger.Warn("cannot write the state of a coordinator", "topic", r.opts.Topic, "partition", p.id, "err", err)
 		}

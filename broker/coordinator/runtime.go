@@ -17,7 +17,7 @@ import (
 // Options of a [Runtime]. All but Codec, Timeout and Clock are required.
 type Options[M Machine[W], W Write] struct {
 	Topic   string
-	Keys    string // the log attribute for the number of loaded keys, such as "groups"
+	Keys    string // name of the log attribute that counts loaded keys, such as "groups"
 	Storage Storage
 	Logger  *slog.Logger
 	New     func(*Partition[M, W]) M // returns an empty machine
@@ -40,14 +40,14 @@ type Runtime[M Machine[W], W Write] struct {
 	mu         sync.RWMutex
 	partitions map[int32]*Partition[M, W]
 	closed     bool          // Invariant: once it is set, no goroutine is added to the wait group above
-	loading    int           // attempts to load that are under way or about to begin
+	loading    int           // number of load attempts that are running or about to start
 	loaded     chan struct{} // closed whenever the counter above is 0
 	news       loadNews      // what was loaded since the count of attempts was last 0
 }
 
 // Stats holds counters since the runtime was created, and the current numbers of partitions.
 type Stats struct {
-	Appends        int64 // batches
+	Appends        int64 // batches appended
 	AppendsFailed  int64
 	Loads          int64 // partitions loaded
 	LoadsFailed    int64
@@ -126,7 +126,7 @@ func (r *Runtime[M, W]) Idle() bool {
 }
 
 // BecomeLeader starts loading a partition. Until the load is done, requests for its keys get COORDINATOR_LOAD_IN_PROGRESS.
-// A repeated call keeps the state and continues in the newer epoch.
+// If this broker already leads the partition, the call keeps the state and only raises the leader epoch.
 func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
