@@ -63,7 +63,7 @@ func (w *Writer) Runtime(started time.Time) {
 	w.Float(float64(started.UnixMilli()) / 1000)
 }
 
-// residentMemory reads the second field of /proc/self/statm, in pages.
+// residentMemory returns the resident set size in bytes. The second field of /proc/self/statm gives it in pages.
 func residentMemory() (int64, bool) {
 	content, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

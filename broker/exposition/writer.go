@@ -13,17 +13,17 @@ const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 // Writer collects samples. The zero value is empty and ready.
 type Writer struct {
 	b    []byte
-	name string // of the family that samples belong to
+	name string // name of the metric family that the next samples belong to
 }
 
 // Bytes returns what was written.
 func (w *Writer) Bytes() []byte { return w.b }
 
-// Gauge begins a family of values that go up and down. A value given here is its sample without labels.
+// Gauge begins a family of values that go up and down. If a value is passed, it is written as a sample without labels.
 func (w *Writer) Gauge(name, help string, value ...int64) { w.family(name, "gauge", help, value...) }
 
-// Counter begins a family of values that only grow. Its name ends in _total. A value given here is its sample without
-// labels.
+// Counter begins a family of values that only grow. Its name ends in _total. If a value is passed, it is written as a
+// sample without labels.
 func (w *Writer) Counter(name, help string, value ...int64) {
 	w.family(name, "counter", help, value...)
 }
@@ -164,7 +164,7 @@ func appendEscaped(b []byte, s string, quotes bool) []byte {
 	return b
 }
 
-// isPlain says whether nothing in s needs escaping, which is so for nearly everything.
+// isPlain reports whether s can be written without escaping, as nearly all strings can.
 func isPlain(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c == '\\' || c == '\n' || c == '"' || c >= 0x80 {
