@@ -14,7 +14,7 @@ import (
 func (f *fetch) refuse(code protocol.ErrorCode) {
 	f.resp.ErrorCode = code
 	if code == protocol.ErrUnknownServerError && f.r.Version < 13 {
-		// Apache's answer has this form if its handler throws an exception.
+		// Repeat the error for every partition, as Apache Kafka does when its handler throws an exception.
 		for t := range f.req.Topics {
 			f.resp.AddTopic(string(f.req.Topics[t].Name), protocol.UUID{})
 			for i := range f.req.Topics[t].Partitions {

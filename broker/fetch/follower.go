@@ -42,8 +42,8 @@ func (f *fetch) isHeld(err error) bool {
 	return true
 }
 
-// noteFollower reports a follower's fetch offset to the partition, once per request. This may raise the high watermark,
-// and the answer then has the new one.
+// noteFollower reports a follower's fetch offset to the partition, once per request. This may raise the high watermark, so
+// noteFollower also updates the offsets in the response.
 func (f *fetch) noteFollower(partition *replication.Partition, l *log.Log, role *replication.Role, p *fetchPartition, res *fetchResult) {
 	if p.noted {
 		return
@@ -102,7 +102,8 @@ func describeOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 }
 
 // isHurried reports whether a follower's fetch must stop waiting because this broker has just become the leader of a
-// partition, which the follower can add only in its next request. See hurriedWait.
+// partition. The waiting fetch does not include that partition, and the follower can add it only in its next request. See
+// hurriedWait.
 func (f *fetch) isHurried() bool {
 	now := time.Now()
 	return now.UnixNano() < f.h.hurryUntil.Load() && now.Sub(f.r.Received) >= hurriedWait
@@ -145,7 +146,8 @@ func (f *fetch) feed(p *sessionPartition) {
 		if p.entry.IsOf(hosted) {
 			return
 		}
-		p.entry.Remove() // the partition has left this broker since, and may have come back
+		// The entry is stale: the replica was removed from this broker, and may have been created again.
+		p.entry.Remove()
 		p.entry = nil
 	}
 	if hosted != nil {

@@ -39,22 +39,25 @@ type fetch struct {
 
 	replica      bool
 	replicaID    int32
-	replicaEpoch int64     // the follower's broker epoch
-	holdUntil    time.Time // how long the fetch may wait while it is held; see earlyFollowerHold and starvedWait
-	rack         string    // the consumer's rack, if it may be redirected to a follower in that rack (KIP-392); else ""
-	upTo         log.UpTo
-	minBytes     int64
-	maxBytes     int64
-	hardLimit    bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
-	deadline     time.Time
+	replicaEpoch int64 // the follower's broker epoch
+	// holdUntil is when a held fetch (see the field held) stops waiting. See earlyFollowerHold and starvedWait.
+	holdUntil time.Time
+	rack      string // the consumer's rack, if it may be redirected to a follower in that rack (KIP-392); else ""
+	upTo      log.UpTo
+	minBytes  int64
+	maxBytes  int64
+	hardLimit bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
+	deadline  time.Time
 
 	mu      sync.Mutex // serializes calls of fetch.look
 	waiter  *replication.Waiter
 	expired server.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
 	large   bool        // the fetch has reserved memory; see fetch.admit
-	held    atomic.Bool // the fetch is waiting for this broker to learn the follower's newer leader epoch, or is starved
-	starved bool        // the last read has left out records, because there was no memory to convert them
+	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer
+	// leader epoch, or for memory to down-convert records.
+	held    atomic.Bool
+	starved bool // the last read left out records, because there was no memory to down-convert them
 	ended   bool
 }
 
@@ -75,7 +78,7 @@ type fetchResult struct {
 	out      protocol.FetchResponsePartition
 	region   log.Region
 	source   *replication.Partition // the partition that was read, or nil if it was not found
-	refused  bool                   // unknown or not allowed: these partitions come last in an answer
+	refused  bool                   // the partition is unknown or not authorized; such partitions come last in a response
 	isBehind bool                   // there are records, but the answer had no room for them
 	from     int                    // records that were copied or converted are at r.Scratch[from:to]
 	to       int
@@ -83,7 +86,8 @@ type fetchResult struct {
 
 var fetches = sync.Pool{New: func() any { return new(fetch) }}
 
-// HandleFetch, key 1, v0-v18: the records from an offset on. Needs Read on each topic, or ClusterAction for a replica.
+// HandleFetch, key 1, v0-v18: returns the records of each partition, starting at a given offset. Needs Read on each topic,
+// or ClusterAction for a replica.
 //
 //   - v3 limits the size of the whole answer, but always returns at least one batch (KIP-74).
 //   - v4 has the isolation level and the aborted transactions (KIP-98).
@@ -120,7 +124,7 @@ func (h *Handlers) HandleFetch(r *server.Request) {
 	f.look()
 }
 
-// decode decodes the request, and applies the server's limit on long names to it.
+// decode decodes the request. It also applies the server's limit on long topic names that are repeated for many partitions.
 func (f *fetch) decode() error {
 	if err := f.req.Decode(f.r.Version, f.r.Body, f.h.Sockets.Memory.DecodeLimit()); err != nil {
 		return err
@@ -217,7 +221,9 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	if session == nil {
 		return protocol.ErrFetchSessionIDNotFound
 	}
-	if session.feed == nil { // with a feed, only a few of the session's partitions are read
+	// Without a feed, all partitions of the session are read. A follower's session has a feed, which selects the few
+	// partitions that have changed.
+	if session.feed == nil {
 		asked += size
 	}
 	f.admit(asked)
@@ -280,7 +286,8 @@ func (f *fetch) admit(partitions int) {
 	f.large = true
 }
 
-// takePartitions copies the request's partitions, with names that outlive its buffer.
+// takePartitions copies the request's partitions to f.partitions. The topic names in the copy do not point into the
+// request's buffer, so they stay valid after the handler returns.
 func (f *fetch) takePartitions(usesIDs bool) {
 	image := f.h.Image()
 	for t := range f.req.Topics {

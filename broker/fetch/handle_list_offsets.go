@@ -28,9 +28,9 @@ func leastTimestamp(version int16) int64 {
 // HandleListOffsets, key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005): the offset at a timestamp, or the offset
 // that a special timestamp selects, such as the earliest or the latest. Needs Describe on each topic, or ClusterAction.
 //
-// As on Apache 4.x, the answer from v1 on has each topic and partition once. A partition that the request names twice gets
-// INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets an answer, up to a limit on the
-// work.
+// As on Apache 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request
+// names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets an answer, up to
+// a limit on the work.
 func (h *Handlers) HandleListOffsets(r *server.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()

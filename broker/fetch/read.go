@@ -52,7 +52,8 @@ func (f *fetch) read() bool {
 		}
 		size := int64(max(0, res.out.RecordsSize))
 		got += size
-		if !res.refused { // a negative limit must still apply to the first partition that is read
+		// Skip refused partitions: clamping to 0 here would hide a negative MaxBytes from the first partition that is read.
+		if !res.refused {
 			left = max(0, left-size)
 		}
 	}
@@ -90,7 +91,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 			return err
 		}
 		if !slices.Contains(role.ISR, f.replicaID) && f.h.sending.Wait(partition.TopicPartition, time.Now()) > 0 {
-			left, minOneBatch = 0, false // the answer has only the offsets, and the follower fetches again
+			left, minOneBatch = 0, false // throttled (KIP-73): send only offsets, no records
 		}
 	}
 	if f.r.Version < 10 && f.topicIsZstd(l) {
@@ -218,8 +219,8 @@ func (f *fetch) copyRegion(res *fetchResult) error {
 // maxEmptyReads limits how often one fetch reads further batches because down-conversion left no records.
 const maxEmptyReads = 10_000
 
-// overflow is the beginning of a message that is larger than any answer. Apache sends it if conversion left no records.
-// The client then asks for more bytes next time.
+// overflow is the header of a fake message that claims to be larger than any response. Apache sends it if conversion left
+// no records. The client then asks for more bytes next time.
 var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 255}
 
 // readOld down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
@@ -233,8 +234,9 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 	for range maxEmptyReads {
 		size := res.region.Size()
 		if granted := f.r.ReserveConverted(size); granted < size {
-			// Convert fewer batches, or none. The limit at which v0–v2 cut the records stays the same, because a cut first
-			// message would tell the client that the message is too large for it.
+			// There is not enough memory, so convert fewer batches, or none. Do not lower the limit (the argument most) at
+			// which v0–v2 responses are truncated: a truncated first message would make the client conclude that the
+			// message exceeds its fetch size.
 			f.starved, res.out.RecordsSize = true, 0
 			res.region.Release()
 			if granted == 0 {
@@ -267,11 +269,12 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 	return nil
 }
 
-// starvedWait is how long a fetch waits that has found records, but no memory to convert them. It then reads again and is
-// answered. Without the wait, the client would repeat its fetch as fast as it can.
+// starvedWait is how long a fetch waits if it has found records but there is no memory to down-convert them. It then reads
+// again and is answered. Without the wait, the client would repeat its fetch as fast as it can.
 const starvedWait = 100 * time.Millisecond
 
-// holdForMemory makes the fetch wait for starvedWait, if it waits, although its partitions have records.
+// holdForMemory is called when there was no memory to down-convert records. If the fetch is then parked, it waits for
+// starvedWait or until its deadline, even though its partitions have records.
 func (f *fetch) holdForMemory() {
 	f.held.Store(true)
 	if f.holdUntil = time.Now().Add(starvedWait); f.deadline.Before(f.holdUntil) {
@@ -332,7 +335,7 @@ func (f *fetch) appendConverted(batches []byte, magic int8, offset int64) ([]byt
 		}
 		_, _, size, err := protocol.PeekBatch(batches)
 		if err != nil || size > len(batches) {
-			size = len(batches) // DownConvert tells a cut batch from a damaged one
+			size = len(batches) // DownConvert distinguishes a truncated batch from a damaged one
 		}
 		longer, err := protocol.DownConvert(scratch, batches[:size], magic, offset)
 		if errors.Is(err, protocol.ErrUnsupportedCompressionType) && len(scratch) > from {
@@ -362,7 +365,9 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 	}
 	aborted := res.out.AbortedTransactions
 	unread := code == protocol.ErrUnknownTopicOrPartition || code == protocol.ErrUnknownTopicID || code == protocol.ErrTopicAuthorizationFailed
-	if unread && f.waiter == nil { // a partition that was deleted while the request waited is answered as if it had been read
+	// For a partition that is unknown or not authorized from the start, the list of aborted transactions is empty instead
+	// of null. This does not apply to a partition that was deleted while the request waited.
+	if unread && f.waiter == nil {
 		aborted = []protocol.AbortedTransaction{}
 	}
 	res.out = protocol.FetchResponsePartition{

@@ -244,7 +244,8 @@ func (f *session) put(p fetchPartition) {
 		known := e.Value.(*sessionPartition)
 		f.memory -= known.sessionMemory()
 		if f.replica && known.currentLeaderEpoch != p.currentLeaderEpoch {
-			known.highWatermark = notTold // a follower ignores answers of an earlier leader epoch than its own
+			// Send the offsets again: the follower ignores responses to requests that it sent in an earlier leader epoch.
+			known.highWatermark = notTold
 		}
 		known.fetchPartition = p
 		return

@@ -133,7 +133,9 @@ func (f *fetch) goOn(waiter *replication.Waiter) {
 // available estimates how many bytes could be read from the partitions now.
 func (f *fetch) available() int64 {
 	if f.held.Load() {
-		return 0 // there are bytes, but they cannot be read before this broker knows the leader epoch, or has memory to convert them
+		// Existing records do not count: the fetch is waiting for this broker to learn the leader epoch, or for memory to
+		// down-convert them.
+		return 0
 	}
 	var sum int64
 	for i := range f.partitions {
