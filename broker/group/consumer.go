@@ -13,7 +13,7 @@ import (
 
 // Topics is a snapshot of the topics that a member may see.
 type Topics interface {
-	// Version changes with the topics.
+	// Version returns a number that changes whenever the topics change.
 	Version() int64
 	// Topic returns the id and the partition count of a topic. The count is 0 if the topic does not exist.
 	Topic(name string) (id protocol.UUID, partitions int32)
@@ -38,14 +38,14 @@ func (p topicPartition) compare(other topicPartition) int {
 
 type partitionSet = set[topicPartition]
 
-// subscribedTopic is a topic as it was when partitions were last assigned.
+// subscribedTopic holds a topic's id and partition count at the time of the last assignment.
 type subscribedTopic struct {
 	id         protocol.UUID
 	partitions int32
 }
 
-// consumerGroup is the state that a group has, besides its offsets, while its members speak the consumer protocol
-// (KIP-848). A heartbeat goes through these steps:
+// consumerGroup is the membership state of a group that uses the consumer protocol (KIP-848). The group's offsets are kept
+// in [group]. A heartbeat goes through these steps:
 //
 //   - update stores what the member reports, such as a new subscription;
 //   - lookUpTopics finds the topics to which members are subscribed;

@@ -245,7 +245,8 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		return nil, nil, protocol.Errorf(protocol.ErrGroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.cfg.ConsumerMaxSize)
 	}
 	changed := groupChanged
-	if replaced != nil { // the new member takes over the old one's target, so the other members' targets do not change
+	// The new member takes over the old member's target assignment, so the other members' targets do not change.
+	if replaced != nil {
 		records = append(records, g.takePlace(m, replaced)...)
 		m.match(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
 		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.wantsTarget(e.topics) {
@@ -260,9 +261,10 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	return resp, append(records, more...), nil
 }
 
-// staticGraceMs returns how much of its session a static member must have left in order to keep its instance id when a new
-// member joins with the same id. The effect is that a member that has missed two heartbeats is treated as dead and loses the
-// id. Apache Kafka refuses the new member until the session ends, and the Java client stops polling during that time.
+// staticGraceMs decides when a new member may take over the instance id of a static member that has not left. That is
+// allowed once the old member has missed two heartbeats, and is presumed dead. The result is the time that remains of the
+// old member's session at that point. Apache Kafka refuses the new member until the session ends, and the Java client stops
+// polling during that time.
 func (c *core) staticGraceMs(g *group) int64 {
 	s := c.cfg.settings(g.id)
 	return max(0, (s.ConsumerSessionTimeout - 2*s.ConsumerHeartbeatInterval).Milliseconds())
@@ -381,7 +383,9 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 	switch {
 	case g.consumer.topics != nil:
 		records = append(records, c.reassign(g, false)...)
-	case len(g.consumer.members) == 0: // just loaded; the newest record's timestamp marks when the group became empty
+	// The group has had no heartbeat since it was loaded, and is now empty. Write a record anyway: after the next load, its
+	// timestamp tells when the group became empty.
+	case len(g.consumer.members) == 0:
 		records = append(records, g.consumerGroupRecords()...)
 	} // otherwise the group was just loaded, and the next heartbeat looks up the topics and reassigns
 	g.showConsumers()

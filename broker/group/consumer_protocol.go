@@ -75,7 +75,8 @@ func readNamedPartitions(r *protocol.Reader) []partitionKey {
 	return list
 }
 
-// appendAssignment writes partitions as the leader of a group would, in the version that the member speaks.
+// appendAssignment encodes partitions as a classic group's leader would for SyncGroup, in the version that the member
+// supports.
 func appendAssignment(dst []byte, version int16, partitions []partitionKey) []byte {
 	sortPartitions(partitions)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(min(version, newestConsumerProtocol)))

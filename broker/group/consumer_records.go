@@ -15,7 +15,7 @@ const (
 	keyConsumerTargetEpoch    int16 = 6
 	keyConsumerTargetOfMember int16 = 7
 	keyConsumerCurrent        int16 = 8
-	keyConsumerRegexp         int16 = 16 // a resolved pattern; patterns are resolved again after a load
+	keyConsumerRegexp         int16 = 16 // topics that a pattern matches; ignored, because a load matches patterns again
 )
 
 func (g *group) consumerGroupRecords() []record {

@@ -25,15 +25,17 @@ type core struct {
 
 	groups     map[string]*group
 	shares     map[string]*shareGroup                        // an id is never in both this map and groups
-	zooKeeper  map[string]map[partitionKey]offsetAndMetadata // offsets of OffsetCommit v0, by group
+	zooKeeper  map[string]map[partitionKey]offsetAndMetadata // offsets committed with OffsetCommit v0, by group
 	producers  map[int64]map[*group]struct{}                 // groups with pending offsets of a producer
 	position   int64                                         // sequence number of the newest record; a counter, not a log offset
-	replicated int64                                         // all writes up to here are replicated or have failed
+	replicated int64                                         // all writes up to this position are replicated or have failed
 	writeMs    int64                                         // how long the most recent write took
 
-	deletedShares []deletedShare // the newest at the end; a load finds those that compaction has not removed
+	// deletedShares lists deleted share groups, oldest first. A load restores those whose records compaction has not yet
+	// removed.
+	deletedShares []deletedShare
 
-	now instant // of the running step
+	now instant // the time of the event that is being processed
 	out actions
 }
 
@@ -61,7 +63,7 @@ type write struct {
 	producerID    int64
 	producerEpoch int16
 
-	submitted bool // Append has been called; maintained by the shell
+	submitted bool // set by the shell when it adds the records to a batch for appending
 
 	// finish applies the outcome of the write to the core, and queues any answers in core.out. On failure, code is the error
 	// code of Append, not yet translated into a code for the client.
@@ -236,8 +238,8 @@ func (c *core) settle(g *group) {
 	c.arm(g)
 }
 
-// arm asks the shell for a tick at the next deadline of the group. A deadline that only moves later, as after a
-// heartbeat, needs no new tick: the tick for the old deadline arms the new one.
+// arm asks the shell for a tick at the next deadline of the group. If the deadline has only moved later, as after a
+// heartbeat, no new timer is needed: when the old timer fires, the core sets one for the new deadline.
 func (c *core) arm(g *group) { c.armAt(g, g.nextDeadline()) }
 
 func (c *core) armAt(g *group, atMs int64) {

@@ -64,7 +64,7 @@ type member struct {
 	id                 string
 	instanceID         string
 	isStatic           bool
-	isNew              bool // joining for the first time, not answered yet
+	isNew              bool // the member's first JoinGroup has not been answered yet
 	pendingSync        bool // its JoinGroup was answered, and it has not sent its SyncGroup yet
 	removed            bool // see group.unlink
 	clientID           string
@@ -73,7 +73,7 @@ type member struct {
 	sessionTimeoutMs   int32
 	protocols          []protocolMetadata
 	assignment         []byte
-	formerEpoch        int32 // see group.isGeneration; 0 if there is none
+	formerEpoch        int32 // the member's epoch when its consumer group became classic, or 0; see group.isGeneration
 
 	join *joinWaiter // counted in group.awaitingJoin
 	sync *syncWaiter
@@ -133,9 +133,9 @@ const (
 	endedAborted
 )
 
-// committed is a committed offset. The field position is the position of its record in the log, and decides which of two
-// offsets is newer. That is needed because a transactional offset takes effect at the commit marker, but its record comes
-// earlier in the log.
+// committed is a committed offset. The field position is the sequence number of its record (see core.position), and decides
+// which of two offsets is newer. That is needed because a transactional offset takes effect at the commit marker, but its
+// record comes earlier in the log.
 type committed struct {
 	offsetAndMetadata
 	position int64
@@ -159,11 +159,11 @@ type group struct {
 	static        map[string]*member // by instance id
 	pending       map[string]int64   // ids handed out with MEMBER_ID_REQUIRED, and when they expire
 	protocolCount map[string]int     // how many members offer a protocol
-	awaitingJoin  int                // members with a join waiter
-	pendingSyncs  int                // members with pendingSync set
+	awaitingJoin  int                // number of members with an unanswered JoinGroup
+	pendingSyncs  int                // number of members with pendingSync set
 
 	joinDeadlineMs   int64 // end of statePreparingRebalance
-	initialJoin      bool  // the deadline is an initial delay, which new members extend
+	initialJoin      bool  // joinDeadlineMs is the initial rebalance delay (KIP-134), which new members extend
 	newMemberAdded   bool
 	initialDelayMs   int64 // the length of the current initial delay
 	initialRemainsMs int64 // by how much the initial delay may still be extended
@@ -175,7 +175,7 @@ type group struct {
 	consumer *consumerGroup
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
-	saved           // its field unsaved applies to members of the newer protocols
+	saved           // tracks which state is written; saved.unsaved is used only for consumer and streams groups
 	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
 	armedMs int64 // when the shell will send the next tick, 0 without one. Invariant: not later than nextDeadline
@@ -188,7 +188,7 @@ type group struct {
 	// The offsets of open transactions, by producer id. A partition can have several, oldest first, while their writes are
 	// in flight.
 	transactions map[int64]map[partitionKey][]pendingOffset
-	writes       int // unfinished writes that will touch this group
+	writes       int // number of unfinished writes that will update this group when they complete
 }
 
 func (g *group) member(id string) *member { return g.byID[id] }

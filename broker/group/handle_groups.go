@@ -191,7 +191,8 @@ func (h *Handlers) HandleOffsetFetch(r *server.Request) {
 		return
 	}
 	if r.Version == 0 && h.Decide(r, acl.Describe, acl.Group(req.Group)).Allowed {
-		// Clients that send v0 do not send FindCoordinator first, which would have created the topic.
+		// __consumer_offsets is normally created by FindCoordinator, but clients that use v0 do not send that request
+		// first.
 		h.opts.EnsureTopic(r.Context(), OffsetsTopic)
 	}
 	if r.Version >= 10 {

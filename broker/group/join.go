@@ -48,13 +48,13 @@ func (r *joinResult) response(version int16) *kmsg.JoinGroupResponse {
 	if r.protocolType != "" {
 		resp.ProtocolType = &r.protocolType
 	}
-	if r.hasProtocol && r.protocol != "" || version < 7 { // null is allowed from v7 on, and Apache sends it for "" too
+	if r.hasProtocol && r.protocol != "" || version < 7 { // before v7 null is not allowed; later, Apache Kafka sends null for ""
 		resp.Protocol = &r.protocol
 	}
 	return resp
 }
 
-// joined is a successful answer to a member of the current generation.
+// joined returns the successful JoinGroup result for a member of the current generation.
 func (g *group) joined(m *member) joinResult {
 	r := joinResult{
 		memberID: m.id, generation: g.generation, leaderID: g.leaderID,
@@ -198,8 +198,8 @@ func (c *core) joinNew(g *group, e joinEvent, refuse func(string, protocol.Error
 		c.addMember(g, id, e)
 		return
 	}
-	// KIP-394: a client whose first answer is lost must not leave a member behind for
-	// every retry. It is told its id first and joins with that.
+	// KIP-394: return the member id first, and add the member only when the client joins again with that id. Otherwise a
+	// client whose responses are lost would leave an unused member behind on every retry.
 	if g.pending == nil {
 		g.pending = make(map[string]int64)
 	}
@@ -378,7 +378,7 @@ func distinctProtocols(protocols []kmsg.JoinGroupRequestProtocol) []kmsg.JoinGro
 	return list
 }
 
-// uuidText is the dashed form, the one that Java prints.
+// uuidText formats a UUID with dashes, as java.util.UUID does.
 func uuidText(u protocol.UUID) string {
 	var b [36]byte
 	hex.Encode(b[0:8], u[0:4])

@@ -23,7 +23,8 @@ type loader struct {
 func (l *loader) load(batch []byte) error {
 	l.reader.Batch(batch, func(h *protocol.RecordBatch, r *protocol.Record) error {
 		l.timestampMs = r.Timestamp
-		l.core.position++ // per record, because an offset and its tombstone may share a batch
+		// Count each record, not each batch: an offset and its tombstone may be in the same batch, and their order matters.
+		l.core.position++
 		switch {
 		case h.IsControl():
 			return l.marker(h, r)

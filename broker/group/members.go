@@ -71,7 +71,7 @@ func (s set[U]) give(has set[U], isFree func(U, bool) bool) (waits bool) {
 
 // newerGroup is the state of a consumer group or a streams group, apart from its offsets.
 type newerGroup interface {
-	kind() string // as ListGroups names it
+	kind() string // the group type, as ListGroups reports it
 	stateName() string
 	size() int // number of members
 	nextDeadline() int64
@@ -175,7 +175,7 @@ func wrongEpoch(kind string, epoch, known int32) error {
 // been told to give up units.
 func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
 	switch {
-	case a.classic != nil: // for a classic member, its requests set the deadline
+	case a.classic != nil: // the handlers of the classic requests set this member's deadline
 	case a.state != memberMustRevoke:
 		a.reconcileDeadlineMs = 0
 	case a.reconcileDeadlineMs == 0 || moved:
@@ -424,8 +424,8 @@ func (r *roster[U, S, M]) checkMember(memberID string, epoch int32) protocol.Err
 }
 
 // checkCommit checks that a commit comes from a member with a valid epoch. An older epoch is valid if the member has owned
-// the units of the offsets since then; unitOf maps an offset to its unit. Versions of OffsetCommit before 9 do not carry
-// epochs.
+// the units of the offsets since then; unitOf maps an offset to its unit. Members that use a newer protocol must send
+// OffsetCommit v9 or later, because older versions do not carry member epochs.
 func (r *roster[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitionOffset) U) protocol.ErrorCode {
 	if e.transactional && e.generation < 0 && e.memberID == "" {
 		return protocol.None // TxnOffsetCommit before v3 has no member id and no generation

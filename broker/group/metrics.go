@@ -14,9 +14,9 @@ type Stats struct {
 	// Counters.
 	OffsetCommits         int64 // offsets committed
 	OffsetExpirations     int64
-	OffsetDeletions       int64 // by OffsetDelete
-	GroupDeletions        int64 // by DeleteGroups
-	GroupsRemoved         int64 // for whatever reason
+	OffsetDeletions       int64 // offsets deleted by OffsetDelete requests
+	GroupDeletions        int64 // groups deleted by DeleteGroups requests
+	GroupsRemoved         int64 // groups removed for any reason, including expiry
 	RebalancesBegun       int64
 	RebalancesCompleted   int64
 	SessionsExpired       int64
@@ -87,8 +87,8 @@ type CommittedOffset struct {
 	Subscribed   bool // a member of the group is known to be subscribed to the topic
 }
 
-// CommittedOffsets returns the committed offsets of all groups coordinated here, each group's
-// together. Groups that are being loaded are left out.
+// CommittedOffsets returns the committed offsets of all groups that this broker coordinates. The offsets of a group are
+// adjacent in the result. Groups that are being loaded are left out.
 func (c *Coordinator) CommittedOffsets() []CommittedOffset {
 	var all []CommittedOffset
 	for _, p := range c.Partitions() {

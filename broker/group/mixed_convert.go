@@ -187,7 +187,7 @@ func (c *core) becomeClassicWithMembers(g *group) []record {
 
 // isGeneration reports whether the generation in a member's request is valid. It must be either the group's generation, or
 // the epoch that the member had when the group changed from the consumer to the classic protocol. That epoch is valid until
-// the member joins again, or until the next generation begins without it.
+// the member joins again or the next generation begins.
 func (g *group) isGeneration(m *member, generation int32) bool {
 	return generation == g.generation || m.formerEpoch != 0 && generation == m.formerEpoch
 }

@@ -195,7 +195,8 @@ func (c *core) leaveConsumers(g *group, e leaveEvent) {
 	leave := func(id string, instanceID *string) int16 {
 		m := g.consumer.members[id]
 		if instanceID != nil {
-			if m = g.consumer.static[*instanceID]; m != nil && id != "" && m.id != id { // a request without a member id means the member with this instance id
+			// An empty member id selects whichever member has the instance id.
+			if m = g.consumer.static[*instanceID]; m != nil && id != "" && m.id != id {
 				return int16(protocol.ErrFencedInstanceID)
 			}
 		}

@@ -12,7 +12,7 @@ type partitionOffset struct {
 	partition partitionKey
 	topicID   protocol.UUID // for a commit, the id of the topic that the lookup found
 	offset    offsetAndMetadata
-	code      protocol.ErrorCode // outcome
+	code      protocol.ErrorCode // the result to report for this partition
 }
 
 // commitEvent is an OffsetCommit v1-v10 or a TxnOffsetCommit whose topics have been looked up. The core takes ownership of
@@ -28,7 +28,7 @@ type commitEvent struct {
 	verification  any
 	producerID    int64
 	producerEpoch int16
-	version       int16 // of the request
+	version       int16 // the API version of the request
 
 	done func()
 }

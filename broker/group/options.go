@@ -25,7 +25,8 @@ type Config struct {
 	ConsumerHeartbeatInterval time.Duration // group.consumer.heartbeat.interval.ms; 5 s
 	ConsumerMaxSize           int           // group.consumer.max.size; no bound
 	ConsumerMigration         MigrationPolicy
-	// group.consumer.assignors, the assignors that members may request, with the default first; uniform, range.
+	// ConsumerAssignors (group.consumer.assignors) lists the assignors that members may request. The first is used if no
+	// member requests one. The default is uniform, range.
 	ConsumerAssignors []string
 
 	ShareSessionTimeout    time.Duration // group.share.session.timeout.ms; 45 s
@@ -39,8 +40,8 @@ type Config struct {
 	Topics func() Topics
 
 	// TopicIDs makes the coordinator store the topic id with each offset, so that an offset is never used for a later topic
-	// with the same name. Old Apache Kafka brokers, which may be part of a cluster on ZooKeeper, cannot read such offsets.
-	// It requires the field Topics.
+	// with the same name. It is optional because old Apache Kafka brokers, which may be part of a cluster on ZooKeeper,
+	// cannot read such offsets. It requires the field Topics.
 	TopicIDs bool
 
 	// Settings returns the effective settings of one group, including per-group overrides. It may be nil, and must not
@@ -63,7 +64,9 @@ type GroupSettings struct {
 	ShareSessionTimeout, ShareHeartbeatInterval       time.Duration
 	StreamsSessionTimeout, StreamsHeartbeatInterval   time.Duration
 	StreamsTaskOffsetInterval                         time.Duration // how often members report the offsets of their tasks' state
-	StreamsRecoveryLag                                int64         // by how many records a task's state may lag when the task moves
+	// StreamsRecoveryLag is the lag, in records, up to which a task's state counts as caught up. The coordinator only
+	// passes it on to the members.
+	StreamsRecoveryLag int64
 	// How long a group waits for more members after the first one has joined.
 	StreamsInitialDelay time.Duration
 	StreamsStandbys     int      // the number of standby replicas of each stateful task

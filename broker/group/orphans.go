@@ -101,12 +101,13 @@ func (c *core) removeGone(g *group, partitions []partitionKey) {
 	})
 }
 
-// removeOrphans removes what topicsDeleted has left behind: committed offsets of deleted topics, and the entries of
-// such topics in share groups. They are left behind if their removal failed, or if the group had no coordinator when
-// the topic was deleted. Without topic ids only the first case is found.
+// removeOrphans removes what topicsDeleted has left behind: committed offsets of deleted topics, and the entries of such
+// topics in share groups. They are left behind if their removal failed, or if the group had no coordinator when the topic
+// was deleted. Without [Config.TopicIDs], removeOrphans finds only those whose removal failed.
 //
-// The metadata may be a moment older than a group that has just been loaded. So a topic counts as deleted only when
-// two runs in a row have not found it; core.missing has the topics that the last run did not find.
+// This broker's metadata may lag, so a group that has just been loaded can have offsets for a new topic that the broker
+// does not know yet. So a topic counts as deleted only when two runs in a row have not found it; core.missing has the
+// topics that the last run did not find.
 func (c *core) removeOrphans() {
 	missing, known := map[string]struct{}{}, map[string]subscribedTopic{}
 	topics := c.cfg.Topics()

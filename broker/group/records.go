@@ -14,7 +14,7 @@ import (
 // types are ignored.
 const (
 	keyOffsetCommit0 int16 = 0 // offset of (group, topic, partition); as written before 0.9
-	keyOffsetCommit  int16 = 1 // the same format as version 0
+	keyOffsetCommit  int16 = 1 // the same format as key version 0; the version that this broker writes
 	keyGroupMetadata int16 = 2 // state of a classic group
 
 	// keyZooKeeperOffset is specific to this broker. It holds an offset committed with OffsetCommit v0, which Apache Kafka
@@ -35,12 +35,12 @@ const (
 	newestValue           int16 = 4
 )
 
-// maxStringBytes is the longest string Kafka's formats hold.
+// maxStringBytes is the maximum length of a string in a record, where lengths are stored as int16.
 const maxStringBytes = math.MaxInt16
 
 var errUnknownValueVersion = errors.New("unknown version of a record value")
 
-// partitionKey is a partition by name, the key of committed offsets in a group.
+// partitionKey identifies a partition by topic name and number. A group stores its committed offsets under this key.
 type partitionKey struct {
 	topic     string
 	partition int32
@@ -67,9 +67,9 @@ type groupRecord struct {
 	protocolType     string
 	generation       int32
 	protocol         string
-	hasProtocol      bool // else null
+	hasProtocol      bool // false if the protocol is null in the record
 	leader           string
-	hasLeader        bool // else null
+	hasLeader        bool // false if the leader is null in the record
 	stateTimestampMs int64
 	members          []memberRecord
 }
@@ -77,7 +77,7 @@ type groupRecord struct {
 type memberRecord struct {
 	memberID           string
 	instanceID         string
-	isStatic           bool // else the instance id is null
+	isStatic           bool // false if the instance id is null in the record
 	clientID           string
 	clientHost         string
 	rebalanceTimeoutMs int32

@@ -8,23 +8,23 @@ import (
 )
 
 // saved tracks how much of a group's state has been written. The state changes in memory first and its records are written
-// afterwards, but the next coordinator knows only what was written. A member must not be told anything beyond that, or the
-// next coordinator could give the same partition to another member.
+// afterwards, but the next coordinator knows only what was written. A member must not be told about state that is not
+// written yet, or the next coordinator could give the same partition to another member.
 //
-// So every response that is derived from the state goes through core.save, even if it adds no records. core.save waits until
-// all records behind the state are replicated. If one of them could not be written, the response is an error, and the next
-// save writes the whole state first.
+// So every response that is derived from the state goes through core.save, even if it adds no records. core.save waits
+// until all records that describe the current state are replicated. If one of them could not be written, the response is an
+// error, and the next save writes the whole state first.
 type saved struct {
 	position  int64    // core.position of the newest write of this state
 	unsaved   bool     // a write has failed, so the next one must contain the whole state
 	unwritten []record // tombstones whose write failed; they delete members, or records of the group's former type
-	failures  int      // writes of the state that have failed
+	failures  int      // number of failed writes of the state
 }
 
 // save writes the records for a change that has already been made in memory. It calls finish when these records and all
 // earlier ones are replicated, which may be immediately. If an earlier write has failed, save writes the whole state
-// instead: the callback named all returns its records, together with the tombstones passed to it. That callback may be nil
-// if there is nothing more to write.
+// instead. To get it, save calls the callback named all with the tombstones that must be included, and writes the records
+// that the callback returns. If that callback is nil, save writes only the given records.
 func (c *core) save(s *saved, records []record, all func(tombstones []record) []record, finish func(protocol.ErrorCode)) {
 	removed, put := records, c.write
 	switch {

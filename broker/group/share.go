@@ -16,7 +16,7 @@ import (
 type shareGroup struct {
 	id string
 
-	roster[topicPartition, partitionSet, *shareMember] // without owners: several members may read a partition
+	roster[topicPartition, partitionSet, *shareMember] // roster.owners is unused, because members share partitions
 
 	topics        map[string]subscribedTopic
 	topicsVersion int64 // Topics.Version at the time when the topics map was built
@@ -48,7 +48,7 @@ type shareGroup struct {
 type shareMember struct {
 	assignee[topicPartition, partitionSet] // its field assigned is the assignment last sent to the member
 
-	names []string // subscribed, sorted
+	names []string // the subscribed topics, sorted
 }
 
 func newShareMember(id string) *shareMember {
@@ -97,7 +97,7 @@ type shareWork struct {
 	epoch      int32
 	remove     bool
 	partitions []SharedPartition
-	begun      bool // the states may have been changed
+	begun      bool // the change has been started, so the states may have been modified
 
 	// finish is called once, when the change is done. If the coordinator resigns first, abandon is called instead.
 	finish  func(c *core, sg *shareGroup, w *shareWork, errs []error)
@@ -127,8 +127,9 @@ type deletedShare struct {
 // maxDeletedShares is how many deleted share groups a core remembers.
 const maxDeletedShares = 256
 
-// addShares creates a share group. If a group of this id was deleted, the new one begins in a higher epoch: leaders of
-// partitions may still have the old states in memory, and only a higher state epoch keeps them from writing these.
+// addShares creates a share group. If a group of this id was deleted, the new one begins in a higher epoch: partition
+// leaders may still have the old group's states in memory, and only a higher state epoch stops them from writing those
+// states back.
 func (c *core) addShares(id string) *shareGroup {
 	sg, digest := newShareGroup(id), sha256.Sum256([]byte(id))
 	for _, d := range c.deletedShares {
@@ -408,7 +409,8 @@ func (c *core) startShareWork(sg *shareGroup, records []record, w *shareWork) {
 		c.out.shareWork = append(c.out.shareWork, w)
 	}
 	if sg.epoch == firstShareEpoch && len(records) == 0 {
-		// A group without records starts in this epoch too, so there is nothing to write.
+		// There is no need to write the epoch: if the next coordinator finds no record of the group, it starts in this same
+		// epoch.
 		begin(protocol.None)
 		return
 	}

@@ -116,7 +116,8 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 		sg.noteInitialized(p)
 		sg.unassigned = true
 	}
-	if missing := sg.uninitialized(); len(missing) > 0 && !sg.incomplete { // members subscribed to more partitions while these were being initialized
+	// Members have subscribed to more partitions during this initialization, so start another one.
+	if missing := sg.uninitialized(); len(missing) > 0 && !sg.incomplete {
 		sg.incomplete = true
 		c.startShareWork(sg, nil, &shareWork{partitions: missing, finish: (*core).sharesInitialized})
 		return
@@ -124,7 +125,8 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 	waiting := sg.waiting
 	sg.waiting = nil
 	var records []record
-	if sg.unassigned { // otherwise the same partitions have failed again, and nothing has changed
+	// Reassign only if something has changed. Nothing has if this was a retry in which every partition failed again.
+	if sg.unassigned {
 		records = append(c.reassignShares(sg), sg.initializedRecord())
 	}
 	for i := range waiting {

@@ -35,7 +35,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 	}
 	var records []record
 	if len(sg.initialized) > 0 {
-		sg.epoch++ // leaders that have loaded the old states can no longer write them
+		sg.epoch++ // fences partition leaders that still hold the old states in memory
 		records = sg.groupRecords()
 	}
 	sg.incomplete = true

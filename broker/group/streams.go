@@ -55,9 +55,9 @@ func (t streamsTasks) give(has streamsTasks, isFree func(taskID, bool) bool) (wa
 	return t.standby.give(has.standby, func(task taskID, _ bool) bool { return isFree(task, false) }) || waits
 }
 
-// streamsGroup is the state that a group has, besides its offsets, while its members are instances of a Kafka Streams
-// application. The coordinator knows the topology of the application and assigns its tasks. As in a consumer group,
-// each member moves to its target with its own heartbeats (see reconcile).
+// streamsGroup is the membership state of a group whose members are instances of a Kafka Streams application. The group's
+// offsets are kept in [group]. The coordinator knows the topology of the application and assigns its tasks. As in a
+// consumer group, each member moves to its target with its own heartbeats (see reconcile).
 type streamsGroup struct {
 	roster[taskID, streamsTasks, *streamsMember]
 
@@ -65,13 +65,15 @@ type streamsGroup struct {
 
 	plan          streamsPlan // the tasks and internal topics that the topology needs
 	topicsVersion int64       // Topics.Version at the time when the plan was made
-	standbys      int         // the number of standby replicas configured at that time
+	standbys      int         // the configured number of standby replicas when the plan was made
 	outdated      bool        // the members or the plan have changed since the targets were computed
-	delayUntilMs  int64       // the first assignment waits for more members until then; 0 for no delay
+	delayUntilMs  int64       // the first assignment is delayed until this time, so that more members can join; or 0
 
 	description *kmsg.TopologyDescription // the description of the topology, as a member has sent it; not persisted
 
-	endpointEpoch int32  // raised when members get or lose tasks; members that query the state of others then get the new endpoints
+	// endpointEpoch is raised when members get or lose tasks. A member that reports a different value is sent the current
+	// endpoints, which it needs to query the state of other members (interactive queries).
+	endpointEpoch int32
 	shutdownBy    string // the member that requested a shutdown of the whole application
 }
 
@@ -85,7 +87,7 @@ type streamsMember struct {
 	tags          []clientTag
 }
 
-// streamsEndpoint is where a member answers queries for its state.
+// streamsEndpoint is the address at which a member serves interactive queries on its state stores.
 type streamsEndpoint struct {
 	host string
 	port uint16
@@ -118,8 +120,8 @@ func (sg *streamsGroup) remove(m *streamsMember) {
 	}
 }
 
-// processHas reports whether another member of the same process has the task, active or as a standby. Both would use
-// the same state directory.
+// processHas reports whether another member of the same process has the task, active or as a standby. If so, m must not get
+// the task, because both members would use the same state directory.
 func (sg *streamsGroup) processHas(m *streamsMember, t taskID) bool {
 	for _, other := range sg.members {
 		if other != m && other.processID == m.processID && (other.assigned.has(t) || other.revoking.has(t)) {

@@ -60,8 +60,8 @@ func (sg *streamsGroup) assignTasks(standbys int) {
 		}
 		give(t, to)
 	}
-	// Move tasks from members that have more to members that have fewer, the last partition of each subtopology
-	// first, so that a member keeps the tasks of one partition together.
+	// Move tasks from members that have more to members that have fewer. Tasks with the highest partition numbers move
+	// first, so that tasks of different subtopologies with the same partition number tend to stay together.
 	last := slices.Clone(tasks)
 	slices.SortStableFunc(last, func(a, b taskID) int { return cmp.Compare(b.partition, a.partition) })
 	for moved := true; moved; {

@@ -20,8 +20,8 @@ type streamsDescriptionEvent struct {
 	done func(error)
 }
 
-// StreamsGroupTopologyDescriptionUpdate serves StreamsGroupTopologyDescriptionUpdate v0: a member describes the
-// topology of its application. The description is kept until the coordinator moves; then members are asked again.
+// StreamsGroupTopologyDescriptionUpdate serves StreamsGroupTopologyDescriptionUpdate v0: a member describes the topology of
+// its application. The description is kept only in memory, so a new coordinator asks the members for it again.
 func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(req *kmsg.StreamsGroupTopologyDescriptionUpdateRequest, done func(error)) {
 	switch {
 	case !c.cfg.StreamsDescriptions:

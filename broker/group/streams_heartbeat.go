@@ -211,7 +211,8 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 		sg.description = nil
 	}
 	if len(sg.members) == 0 || !topology.equal(sg.topology) {
-		// A deletion of an empty group may be on its way to the log, so write the topology again even if it is unchanged.
+		// If the group was empty, write the topology even if it is unchanged: tombstones that delete the empty group,
+		// including its topology, may already be queued.
 		sg.topology, sg.topicsVersion = topology, -1
 		records = append(records, g.topologyRecords()...)
 	}
@@ -229,7 +230,8 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 			m.isStatic, m.instanceID = true, *req.InstanceID
 		}
 		sg.outdated = sg.outdated || replaced == nil
-		if replaced != nil { // the new member takes over the old one's target, so the other members' targets do not change
+		// The new member takes over the old member's target assignment, so the other members' targets do not change.
+		if replaced != nil {
 			records = append(records, g.streamsMemberTombstones(replaced.id)...)
 			sg.remove(replaced)
 			m.target = replaced.target
@@ -469,7 +471,7 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 	if g.streams.plan.ready() {
 		records = append(records, c.reassignTasks(g, c.cfg.settings(g.id).StreamsStandbys)...)
 	} else if g.streams.outdated = true; len(g.streams.members) == 0 {
-		// The newest record's timestamp marks when the group became empty.
+		// Write a record now: after the next load, its timestamp tells when the group became empty.
 		records = append(records, g.streamsGroupRecords()...)
 	}
 	g.showStreams()

@@ -16,7 +16,7 @@ import (
 type streamsTopology struct {
 	epoch         int32
 	subtopologies []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology // sorted by id
-	readers       map[string]string                                      // by topic: the id of the subtopology that reads it
+	readers       map[string]string                                      // maps a topic to the id of its subtopology
 }
 
 func newStreamsTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *streamsTopology {

@@ -117,9 +117,9 @@ func (g *group) synced(m *member) syncResult {
 	return syncResult{protocolType: g.protocolType, protocol: g.protocol, hasProtocol: g.hasProtocol, assignment: m.assignment}
 }
 
-// assign writes the leader's assignment to the log and, when it is replicated, sends each member its part. The leader may
-// send another assignment during the write, because it has lost its connection. That one is ignored: members get the first
-// one, and the next coordinator must not have a later one.
+// assign writes the leader's assignment to the log and, when it is replicated, sends each member its part. If the leader
+// loses its connection, it may send a second assignment while the first is being written. The second is ignored: the
+// members receive the first, and the next coordinator must load the same one.
 func (c *core) assign(g *group, assignment []kmsg.SyncGroupRequestGroupAssignment) {
 	if g.assigning == g.generation {
 		return

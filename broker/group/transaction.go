@@ -2,9 +2,9 @@ package group
 
 import "slices"
 
-// An offset of a transaction is pending from the moment it is written until the marker of the transaction. A pending
-// offset is not returned to consumers, but its partition is unstable: an OffsetFetch that requires stable offsets
-// gets UNSTABLE_OFFSET_COMMIT.
+// An offset of a transaction is pending from the moment it is written until the transaction's commit or abort marker is
+// written. A pending offset is not returned to consumers, but its partition is unstable: an OffsetFetch that requires
+// stable offsets gets UNSTABLE_OFFSET_COMMIT.
 
 func (c *core) setPending(g *group, producerID int64, p partitionKey, o pendingOffset) {
 	if g.transactions == nil {
