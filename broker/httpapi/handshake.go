@@ -18,7 +18,7 @@ type handshakes struct {
 	// current returns the listener's TLS settings, which can change while it is open. It is nil if they are fixed.
 	current func(*tls.ClientHelloInfo) (*tls.Config, error)
 	turns   *auth.Turns
-	name    string // of the listener
+	name    string // the listener's name
 }
 
 func newHandshakes(config *tls.Config, name string) *handshakes {
@@ -83,8 +83,8 @@ type handshakeConn struct {
 	net.Conn
 	turns *auth.Turns
 	from  auth.Origin
-	// computes is true during the costly part of the handshake. The goroutine that runs the handshake uses it first, and
-	// the goroutine that reads the connection afterwards.
+	// computes is true during the costly part of the handshake. It needs no lock: only the handshake's goroutine uses it at
+	// first, and only the goroutine that reads the connection afterwards.
 	computes bool
 	lastStep bool        // the next write ends the handshake; used by the same goroutines as computes
 	hasTurn  atomic.Bool // atomic, because any goroutine may close the connection

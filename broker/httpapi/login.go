@@ -38,7 +38,7 @@ func (s *Server) digest(header string) (d [sha256.Size]byte) {
 	return d
 }
 
-// refusal is why a login is refused, for the client.
+// refusal is the HTTP error that a client gets when its request or login is refused.
 type refusal struct {
 	status  int
 	message string
@@ -132,7 +132,9 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
 		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
-		if wait > 0 && !renews { // the guesses of other clients must not stop one that has proved its password
+		// A connection that has already logged in with these credentials is exempt from the limit. Otherwise failed logins
+		// by other clients on its network could lock it out.
+		if wait > 0 && !renews {
 			s.failed(c, "Basic", errTooManyGuesses)
 			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 			return auth.Principal{}, false
@@ -166,15 +168,16 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 
 var errTooManyGuesses = errors.New("too many failed logins from this network: the credentials were not checked")
 
-// tooManyGuesses sets the header that tells a client how long to wait, and returns the same as a sentence.
+// tooManyGuesses sets the Retry-After header, and returns an error message that gives the same waiting time.
 func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 	seconds := int(wait/time.Second) + 1
 	w.Header().Set("Retry-After", fmt.Sprint(seconds))
 	return fmt.Sprintf("too many failed logins: try again in %d seconds", seconds)
 }
 
-// checkPassword checks a name and a password, and records the login. A password that cannot be checked now is a guess too:
-// the right one may need no hash, and would then have been accepted.
+// checkPassword checks a name and a password, and records the login. A password that cannot be checked at the moment also
+// counts as a failed login, because the response may reveal that it is wrong: the correct password may be cached, and would
+// then have been accepted without any hashing.
 func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (auth.Principal, *refusal) {
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
@@ -246,7 +249,8 @@ func (s *Server) event(c *connection, mechanism string, outcome audit.Outcome) a
 }
 
 // isFromOtherSite reports whether a browser sends the request for a page of another site. Such requests are refused,
-// because the browser adds the password that its user has entered for this server.
+// because the browser automatically adds the password that its user has entered for this server, so the other site could
+// act as that user (cross-site request forgery).
 func isFromOtherSite(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return true
@@ -263,9 +267,10 @@ func isFromOtherSite(r *http.Request) bool {
 // its own host name resolve to this machine, and its pages could then use everything that needs no login, without sending
 // an Origin header.
 //
-// Names without a dot are accepted from remote clients. Any machine on the local network can claim such a name, but it
-// gains nothing if it can reach the listener itself. It could, however, lead a browser on this machine to a listener that
-// only this machine can reach. So from a loopback address, such a name must be a known one.
+// Any host name without a dot is accepted from remote clients. Only a machine on the local network can claim such a name,
+// and it gains nothing from rebinding if it can connect to the listener directly. But it could use a browser on this
+// machine to reach a listener that is bound to loopback. So in requests from a loopback address, a name without a dot must
+// be one of this server's known names.
 func (s *Server) isAddressed(r *http.Request) bool {
 	host := r.Host
 	if h, _, err := net.SplitHostPort(host); err == nil {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	providerTimeout  = 10 * time.Second // of one request to the provider
-	maxProviderBytes = 256 << 10        // of one answer
+	providerTimeout  = 10 * time.Second // timeout for one request to the provider
+	maxProviderBytes = 256 << 10        // maximum size of one response from the provider
 	// The provider's endpoint URLs are fetched again after discoveryLifetime, or after discoveryPause if the fetch failed.
 	discoveryLifetime = 10 * time.Minute
 	discoveryPause    = 2 * time.Second
@@ -34,13 +34,14 @@ type Provider struct {
 	secret   auth.Secret // empty for a public client
 	client   *http.Client
 
-	mu    sync.Mutex // held while the addresses are read, so that one request at a time goes to the provider
+	mu    sync.Mutex // held while the endpoints are fetched, so that only one such request runs at a time
 	known *endpoints // nil after a failure
 	err   error
 	until time.Time
 }
 
-// endpoints is what this package needs of a provider's configuration (OpenID Connect Discovery 1.0, section 3).
+// endpoints holds the fields that this package needs from a provider's configuration (OpenID Connect Discovery 1.0, section
+// 3).
 type endpoints struct {
 	Issuer        string   `json:"issuer"`
 	Authorization string   `json:"authorization_endpoint"`
@@ -49,8 +50,8 @@ type endpoints struct {
 	ClientAuth    []string `json:"token_endpoint_auth_methods_supported"`
 }
 
-// NewProvider returns the provider of the settings. It is first contacted at a login, so a broker starts while it is down.
-// transport may be nil.
+// NewProvider returns a Provider with the given settings. The provider is not contacted until the first login, so the
+// broker can start even if the provider is down. transport may be nil.
 func NewProvider(settings config.OpenID, secret auth.Secret, transport http.RoundTripper) *Provider {
 	return &Provider{settings: settings, secret: secret, client: &http.Client{Transport: transport, Timeout: providerTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}

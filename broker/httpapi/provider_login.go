@@ -17,18 +17,20 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Paths of a login at a [Provider]. A link leads to the first; the provider sends the browser back to the second.
+// Paths of a login at a [Provider]. The browser starts the login at ProviderPath, and the provider redirects it back to
+// CallbackPath.
 const (
 	ProviderPath = "/login/oidc"
 	CallbackPath = "/login/oidc/callback"
 )
 
 const (
-	// attemptLifetime is how long a person may take at the provider.
+	// attemptLifetime is how long a user has to complete the login at the provider.
 	attemptLifetime = 10 * time.Minute
-	maxNextBytes    = 512 // of the page to go to after the login
+	maxNextBytes    = 512 // maximum length of the URL to redirect to after the login
 	maxCodeBytes    = 4 << 10
-	// providerGuess is the user under which logins at the provider are counted. No login form can name it.
+	// providerGuess is the placeholder user name under which logins at the provider are rate-limited; see [guesses]. The
+	// login form rejects this name.
 	providerGuess = "\x00provider"
 )
 
@@ -72,8 +74,8 @@ func (s *Server) newAttempt(browser sessionKey, next string, now time.Time) *att
 	return &attempt{s, browser, fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
 }
 
-// redirectURL returns the address to which the provider sends the browser back. The provider accepts only those that are
-// registered there.
+// redirectURL returns the address to which the provider sends the browser back. The address must be registered at the
+// provider, which rejects all others.
 func (p *Provider) redirectURL(r *http.Request) string {
 	switch {
 	case p.settings.ConsoleURL != "":
@@ -113,8 +115,8 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 	http.Redirect(w, r, to.String(), http.StatusSeeOther)
 }
 
-// fromProvider ends a login. The principal is the one that OAUTHBEARER gives for the access token, and the session ends
-// with that token.
+// fromProvider completes a login when the provider redirects the browser back. The user gets the same principal as a Kafka
+// client that presents the access token with OAUTHBEARER. The session ends when that token expires, at the latest.
 func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connection, browser sessionKey) {
 	site, q := s.opts.Site, r.URL.Query()
 	a, next, ok := s.attemptOf(q.Get("state"), browser, time.Now())

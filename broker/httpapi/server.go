@@ -25,7 +25,7 @@ import (
 
 const (
 	headerTimeout  = 10 * time.Second
-	readTimeout    = 30 * time.Second // of a whole request
+	readTimeout    = 30 * time.Second // time limit for reading a whole request
 	writeTimeout   = 60 * time.Second // counted from the end of the request header
 	idleTimeout    = 5 * time.Minute
 	maxHeaderBytes = 16 << 10
@@ -59,7 +59,7 @@ type Server struct {
 	connections atomic.Uint64 // number accepted so far; the source of connection ids
 	digestKey   [32]byte      // key for digests of passwords, so that they are useless outside this process
 
-	sessions sessions // of a Site
+	sessions sessions // the browser sessions; used only with a Site
 	guesses  guesses
 
 	mu       sync.Mutex
@@ -258,7 +258,7 @@ func handle(h http.Handler, w http.ResponseWriter, r *http.Request) (err error) 
 	return nil
 }
 
-// Refuse answers a request with an error in the form that clients of Confluent's APIs read.
+// Refuse answers a request with an error in the JSON format of Confluent's APIs.
 func Refuse(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

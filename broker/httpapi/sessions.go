@@ -12,7 +12,8 @@ const (
 	// A session ends when its user has opened no page for sessionIdle, and in any case sessionLifetime after the login.
 	sessionIdle     = 30 * time.Minute
 	sessionLifetime = 12 * time.Hour
-	// maxSessionsOf is the number of sessions that one principal can have. Another login ends its oldest one.
+	// maxSessionsOf is the number of sessions that one principal can have. A further login ends the principal's least
+	// recently used session.
 	maxSessionsOf = 8
 	// maxSessions bounds the sessions of all principals. Above it the session that was used least recently ends.
 	maxSessions = 4096
@@ -27,7 +28,7 @@ type session struct {
 	principal auth.Principal
 	ends      time.Time   // when the session ends even if it is in use
 	used      time.Time   // when its user last opened a page
-	holds     func() bool // reports whether the credential of the login is unchanged; may be nil
+	holds     func() bool // reports whether the password used to log in is still unchanged; may be nil
 }
 
 func (s *session) isOver(now time.Time) bool {

@@ -15,23 +15,23 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// Paths that a Site's forms send to.
+// Paths to which a Site's login and logout forms are posted.
 const (
 	LoginPath  = "/login"
 	LogoutPath = "/logout"
 )
 
 const (
-	maxLoginBytes = 8 << 10 // of a login form
-	maxFormBytes  = 2 << 20 // of any other form
-	maxUserBytes  = 256     // of a name in a login form
+	maxLoginBytes = 8 << 10 // maximum size of a login form
+	maxFormBytes  = 2 << 20 // maximum size of any other form
+	maxUserBytes  = 256     // maximum length of the user name in a login form
 )
 
 // Site configures a listener for users with browsers. They log in by a form and get a session, whose cookie the browser
 // sends with every request. Clients with a certificate, and those that need not log in, have no session.
 //
-// Every form has the value of FormToken in a field named token. Other sites cannot read it, so they cannot send forms in
-// the name of a user. All POST requests without it are refused.
+// To prevent cross-site request forgery, every form carries the value of FormToken in a field named "token". Other sites
+// cannot read that value, and all POST requests without it are refused.
 type Site struct {
 	// Public answers requests from clients that have not logged in. It serves the assets that the login form needs, and the
 	// form itself for any other path. After a failed login, status and problem describe the failure; otherwise they are 0
@@ -43,7 +43,7 @@ type Site struct {
 	Provider *Provider
 }
 
-// visit is what a Site knows of a request.
+// visit holds the information about a request that a Site passes to the pages, through the request's context.
 type visit struct {
 	token     string
 	loggedIn  bool
@@ -57,7 +57,7 @@ func visitOf(r *http.Request) visit {
 	return v
 }
 
-// FormToken returns the value for the field token of every form on a page.
+// FormToken returns the value that every form on a page must carry in its "token" field; see [Site].
 func FormToken(r *http.Request) string { return visitOf(r).token }
 
 // HasSession reports whether the caller has logged in by the form, and so can log out.
@@ -78,7 +78,7 @@ var siteHeaders = map[string]string{
 	"Cache-Control":                "no-store",
 	"X-Content-Type-Options":       "nosniff",
 	"X-Frame-Options":              "DENY",
-	"Referrer-Policy":              "same-origin", // without a referrer, browsers leave the origin out of forms
+	"Referrer-Policy":              "same-origin", // with "no-referrer", browsers would send forms with "Origin: null"
 	"Cross-Origin-Opener-Policy":   "same-origin",
 	"Cross-Origin-Resource-Policy": "same-origin",
 	"Content-Security-Policy":      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
@@ -198,8 +198,8 @@ func (s *Server) cookieName(r *http.Request) string {
 	return "barnabas-" + port
 }
 
-// browser returns the key of the browser's session, if it has one, and the token of its forms. Both come from the random
-// value in its cookie. A browser without a cookie gets one.
+// browser returns the key under which the browser's session is stored, if there is a session, and the token for its forms.
+// Both are derived from the random value in the browser's cookie. A browser without a cookie gets one.
 func (s *Server) browser(w http.ResponseWriter, r *http.Request) (key sessionKey, token string) {
 	value := ""
 	if c, err := r.Cookie(s.cookieName(r)); err == nil && len(c.Value) == 43 {
@@ -211,7 +211,7 @@ func (s *Server) browser(w http.ResponseWriter, r *http.Request) (key sessionKey
 	return s.digest("session " + value), base64.RawURLEncoding.EncodeToString(form[:])
 }
 
-// newBrowser gives the browser a new random value, with which it has no session.
+// newBrowser sets the browser's cookie to a new random value and returns that value. No session exists for it yet.
 func (s *Server) newBrowser(w http.ResponseWriter, r *http.Request) string {
 	var random [32]byte
 	rand.Read(random[:])
