@@ -44,7 +44,7 @@ func (w *Watch) checkCluster() []finding {
 	return c.found
 }
 
-// findInImage finds brokers that have replicas and do not serve, and partitions without a leader.
+// findInImage finds brokers that host replicas but are down, and partitions without a leader.
 func findInImage(image *metadata.Image) (found []finding) {
 	missing := map[int32]int{} // the number of replicas on each broker that is down
 	leaderless := 0

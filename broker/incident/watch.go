@@ -37,9 +37,9 @@ type Sources struct {
 
 // finding is something that is wrong at the time of one check.
 type finding struct {
-	key   string // the same for all findings of one incident
+	key   string // identifies the incident; successive checks report the same problem under the same key
 	cause string
-	do    string // the next step, with a command
+	do    string // advice for the operator, including a command to run
 	over  string // the line that is logged when the incident ends
 	// patience is how long the problem must last before it is logged. linger is how long it must be absent before it counts
 	// as over.
@@ -63,7 +63,7 @@ type ongoing struct {
 	finding
 	since, seen time.Time
 	logged      time.Time // zero until it has lasted long enough to be logged
-	line        int64     // Watch.otherLines when it was logged
+	line        int64     // the value of Watch.otherLines when the incident was last logged
 }
 
 // Watch logs incidents. One goroutine at a time may use it.
