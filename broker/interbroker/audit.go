@@ -14,8 +14,8 @@ import (
 // that they leave room for refusals.
 const maxWaitingEvents = 2048
 
-// Audit writes the listener's logins and refusals to an audit log until stop is called, beginning with those that have
-// waited for it. The function stop writes the events that still wait before it returns.
+// Audit writes the listener's logins and refusals to an audit log until stop is called. It begins with the events that were
+// queued before Audit was called. The function stop writes any events that are still queued before it returns.
 func (n *Network) Audit(to *audit.Log) (stop func()) {
 	stopped := make(chan struct{})
 	var wg sync.WaitGroup
@@ -45,8 +45,8 @@ func (n *Network) auditLogin(s *stream, mechanism, principal string) {
 	}
 }
 
-// auditWithoutSASL records a peer of a listener without SASL, as the listeners for clients do. byAddress says
-// that the peer's address determines its principal. A listener that authenticates no peer records nothing.
+// auditWithoutSASL records the login of a peer on a listener without SASL, with the same events as client listeners use.
+// byAddress is true if the peer's address determines its principal. A listener that authenticates no peer records nothing.
 func (n *Network) auditWithoutSASL(s *stream, byAddress bool) {
 	t, overTLS := s.Conn.(*tls.Conn)
 	switch {
@@ -70,7 +70,8 @@ func (n *Network) auditDenial(s *stream, reason error) {
 		Operation: acl.ClusterAction.Name(), Resource: acl.Cluster().String(), Reason: reason.Error()})
 }
 
-// maxReasonBytes bounds the memory of a waiting refusal. Its reason may contain a name that the peer has chosen.
+// maxReasonBytes limits the length of the reason in a queued audit event, because the reason may contain a name that the
+// peer has chosen.
 const maxReasonBytes = 1 << 10
 
 // audit queues an event for [Network.Audit]. It never waits.

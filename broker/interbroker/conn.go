@@ -26,13 +26,15 @@ type Conn struct {
 	conn          net.Conn
 	formatter     *kmsg.RequestFormatter
 	correlationID int32
-	maxResponse   int             // bytes of a response; 0: maxResponseBytes
+	maxResponse   int             // maximum size of a response; 0 means maxResponseBytes
 	versions      map[int16]int16 // the highest version that the other broker serves, by API key; nil before ApiVersions
 	mechanism     sasl.Mechanism  // nil without SASL
 	host          string
 
-	mu      sync.Mutex // one request at a time
-	renewAt time.Time  // when to log in again before the next request (KIP-368), because the other broker closes connections with an expired session; zero for never
+	mu sync.Mutex // held for the duration of a request
+	// renewAt is the time after which the next request first re-authenticates (KIP-368), because the other broker closes
+	// connections whose SASL session has expired. It is zero if the session does not expire.
+	renewAt time.Time
 	reuse   reusedBuffer
 }
 
@@ -68,8 +70,9 @@ func (c *Conn) askVersions(ctx context.Context) error {
 	return nil
 }
 
-// Request sends a request and returns the response. The version is the one that is set, or the highest that the other
-// broker serves if that is lower. Byte fields of the response are views into one buffer, which only this response uses.
+// Request sends a request and returns the response. It uses the version set in the request, lowered if necessary to the
+// highest that the other broker supports. Byte fields of the response are views into one buffer, which only this response
+// uses.
 func (c *Conn) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	return c.request(ctx, request, nil)
 }
@@ -159,8 +162,8 @@ func IsTooLarge(err error) bool {
 	return errors.As(err, &size)
 }
 
-// readFrame reads a size and the frame after it, into reuse unless that is nil. The buffer grows with the bytes that
-// have arrived, so a false size costs no memory.
+// readFrame reads a size and the frame after it, into reuse unless that is nil. The buffer grows with the bytes that have
+// arrived, so a peer cannot cause a large allocation just by claiming a large size.
 func readFrame(r io.Reader, maxBytes int, reuse *reusedBuffer) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -190,7 +193,8 @@ type reusedBuffer struct {
 
 const (
 	minReusedBytes = 64 << 10 // smaller frames get a buffer of their own
-	// the buffer is freed after this many small frames; an idle follower gets one per replica.fetch.wait.max.ms
+	// The buffer is freed after this many small frames in a row. An idle follower receives one small frame every
+	// replica.fetch.wait.max.ms.
 	maxUnusedFrames = 20
 )
 

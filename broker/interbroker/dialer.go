@@ -18,7 +18,7 @@ import (
 // Dialer opens connections to one listener of the other nodes: the inter-broker listener or
 // a controller listener.
 type Dialer struct {
-	tls       func() *tls.Config // for a new connection; nil without TLS
+	tls       func() *tls.Config // returns the TLS settings for a new connection; nil without TLS
 	mechanism sasl.Mechanism     // nil without SASL
 	clientID  string
 }
@@ -47,8 +47,8 @@ func NewDialer(c *config.Config, listener string, protocol config.SecurityProtoc
 	return d, nil
 }
 
-// clientTLS returns the TLS settings for connections to a listener of other nodes. This node uses the same stores as for
-// its own listener.
+// clientTLS returns the TLS settings for connections to a listener of other nodes. This node uses the same key store and
+// trust store as for its own listener.
 func clientTLS(c *config.Config, listener string) (*tlsconf.Client, error) {
 	text := func(key string) string {
 		v, _ := c.ListenerValue(listener, "", key)

@@ -19,8 +19,8 @@ const (
 )
 
 // FindOut determines which kind of controller listens at address. Both kinds answer ApiVersions, and only an Apache Kafka
-// controller lists BrokerRegistration. Earlier versions of Barnabas close the connection on ApiVersions, but accept a
-// stream, so that is tried next.
+// controller lists BrokerRegistration. Earlier versions of Barnabas close the connection on ApiVersions, so if that request
+// fails, FindOut tries to open a node-to-node stream ([Network.Dial]), which only Barnabas accepts.
 func (d *Dialer) FindOut(ctx context.Context, address string) (ControllerKind, error) {
 	conn, err := d.Connect(ctx, address)
 	if err == nil {

@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	// openStreamKey is the API key of the request that turns a connection into a stream between nodes. It is not one of
-	// Kafka's, whose keys are far below. The request has no body, the response only an error code.
+	// openStreamKey is the API key of the request that turns a connection into a stream between nodes. It is specific to
+	// Barnabas, and far above all of Kafka's API keys. The request has no body, and the response contains only an error
+	// code.
 	openStreamKey = 0x4242
 
 	authenticationLimit = 10 * time.Second
@@ -40,8 +41,8 @@ type Authenticator interface {
 
 // NetworkOptions decide which nodes may connect to a Network. Dialer is required.
 type NetworkOptions struct {
-	Name   string  // of the listener, for audit events
-	Dialer *Dialer // to the same listener of other nodes
+	Name   string  // the listener's name, for audit events
+	Dialer *Dialer // connects to the controller listeners of other nodes
 	Secret *Secret // nil if the cluster has none
 	// Authenticator authenticates other nodes if the cluster has no secret. If it is nil, every client is ANONYMOUS.
 	Authenticator Authenticator
@@ -56,7 +57,7 @@ type Network struct {
 	opts     NetworkOptions
 	listener net.Listener // nil if this node only connects to others
 	streams  chan net.Conn
-	events   chan *audit.Event // wait for Audit
+	events   chan *audit.Event // audit events, queued until Network.Audit writes them
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -94,7 +95,7 @@ func (n *Network) Close() error {
 	return err
 }
 
-// Accept returns the next stream of another node.
+// Accept returns the next stream that another node has opened.
 func (n *Network) Accept() (net.Conn, error) {
 	select {
 	case conn := <-n.streams:
@@ -249,7 +250,9 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	} else {
 		n.auditWithoutSASL(s, byAddress)
 	}
-	audited := false // a mechanism may send its refusal in a reply, before the gate closes
+	// A SASL mechanism may report a failure in one reply and close the connection only at a later frame. This flag ensures
+	// that the failure is audited once.
+	audited := false
 	for {
 		most := maxFrameBeforeLogin
 		if gate != nil && gate.MaxFrameBytes() > 0 {
@@ -315,7 +318,8 @@ func (n *Network) accept(s *stream, frame []byte) (net.Conn, string, error) {
 	if err != nil && !errors.Is(err, protocol.ErrUnknownAPI) || h.Key != openStreamKey {
 		return nil, who, fmt.Errorf("only other nodes of the cluster are served here (request with key %d)", h.Key)
 	}
-	accepted, code := s.Conn, protocol.None // a node that knows the secret needs no Authorize, and Recheck leaves it alone
+	// A node that knows the cluster secret is not passed to Authorize, neither now nor later in Recheck.
+	accepted, code := s.Conn, protocol.None
 	var refused error
 	if n.opts.Secret == nil {
 		accepted = s
