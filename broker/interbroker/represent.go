@@ -17,12 +17,12 @@ import (
 // Represented is a client that has authenticated at this broker, and whose requests this broker sends to others.
 type Represented struct {
 	Principal   auth.Principal
-	Address     netip.Addr // the client's own, which ACLs may name
+	Address     netip.Addr // the client's IP address, which ACLs may match
 	ClientID    string
 	MaxResponse int // the largest response to read, in bytes; 0: maxResponseBytes
 }
 
-// errBadEnvelope refuses an envelope that names no client.
+// errBadEnvelope is the error for an Envelope request that does not identify a client.
 var errBadEnvelope = protocol.Errorf(protocol.ErrInvalidRequest, "the envelope names no client")
 
 // envelope returns the request that makes the other broker treat all later requests on the connection as the client's. It
@@ -33,7 +33,7 @@ func (r *Represented) envelope() *kmsg.EnvelopeRequest {
 	e.RequestPrincipal = []byte{0, 0} // version 0 of DefaultPrincipalData
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Type)
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Name)
-	e.RequestPrincipal = append(e.RequestPrincipal, 0, 0) // not by a token; no tagged fields
+	e.RequestPrincipal = append(e.RequestPrincipal, 0, 0) // no delegation token was used; no tagged fields
 	e.ClientHostAddress = r.Address.Unmap().AsSlice()
 	return e
 }

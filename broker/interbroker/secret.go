@@ -26,7 +26,8 @@ const minSecretLength = 32
 // Secret is the key that only the nodes of one cluster know. During a key rotation it holds two keys.
 //
 // Both ends of a connection have to use the same key, and nodes that have not been restarted yet know only the old one.
-// So the connecting node names its keys in the handshake, and the other end chooses one that it has too.
+// So the connecting node lists the names of its keys in the TLS handshake, and the listening node chooses one that both
+// have.
 type Secret struct{ keys []key } // the current key first
 
 // key is a private key with its certificate, both derived from one secret text.
@@ -86,7 +87,7 @@ func (s *Secret) Config() *tls.Config {
 	for _, k := range s.keys {
 		names = append(names, k.name)
 	}
-	shown := s.keys[0] // the key that the listening end has presented; set by the function known
+	shown := s.keys[0] // the key that the listening end presented; set by the callback below
 	known := func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 1 {
 			for _, k := range s.keys {
@@ -109,8 +110,8 @@ func (s *Secret) Config() *tls.Config {
 	}
 }
 
-// common returns the key to present to a node that has offered the given key names. A node that offers none predates this
-// negotiation, so it gets the oldest key.
+// common returns the key to present to a node that has offered the given key names. A node that offers no names runs an
+// older version without this negotiation, so it gets the oldest key.
 func (s *Secret) common(names []string) key {
 	for _, k := range s.keys {
 		if slices.Contains(names, k.name) {
@@ -130,7 +131,7 @@ func (s *Secret) Explain(err error) error {
 	switch {
 	case err == nil || errors.Is(err, errOtherSecret):
 		return err
-	// The connecting node compares the keys first, so this node only gets its alert.
+	// The connecting node checks the key first and aborts the handshake on a mismatch, so this node sees only a TLS alert.
 	case s != nil && strings.Contains(err.Error(), "remote error: tls: bad certificate"):
 		return fmt.Errorf("%w (%w)", errOtherSecret, err)
 	case s != nil && errors.As(err, &record):
@@ -141,5 +142,6 @@ func (s *Secret) Explain(err error) error {
 	return err
 }
 
-// tlsHandshake is the beginning of a TLS connection, as it appears in the upper three bytes of a frame's size.
+// tlsHandshake is the first three bytes of a TLS connection. A node that expects plaintext reads them as the upper three
+// bytes of a frame size.
 const tlsHandshake = 0x160301

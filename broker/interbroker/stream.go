@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// stream is a connection that another node has opened and that [NetworkOptions.Authorize] has allowed. It is closed as
-// soon as its principal loses that right or its session expires.
+// stream is an incoming connection from another node that [NetworkOptions.Authorize] has allowed. It is closed as soon as
+// its principal is no longer authorized or its session expires.
 type stream struct {
 	renewable // over TLS if the listener uses it
 	raw       net.Conn
@@ -20,15 +20,15 @@ type stream struct {
 
 	principal auth.Principal
 	address   netip.Addr
-	byToken   bool        // the principal is the owner of a delegation token
-	expiresAt time.Time   // of the session; zero for never
+	byToken   bool        // the peer authenticated with a delegation token
+	expiresAt time.Time   // when the session expires; zero for never
 	expiry    *time.Timer // closes the stream at expiresAt; nil if the session never expires
 }
 
 var errByToken = errors.New("a node of the cluster cannot authenticate with a delegation token")
 
-// keep registers a stream, or returns why it may not act for the cluster. Invariant: a stream is added to n.accepted before
-// its permission is checked, so a concurrent Recheck cannot miss it.
+// keep registers a stream, and returns an error if its principal may not act as a cluster node. Invariant: a stream is added
+// to n.accepted before its permission is checked, so a concurrent Recheck cannot miss it.
 func (n *Network) keep(s *stream) error {
 	if s.byToken {
 		return errByToken
@@ -86,7 +86,7 @@ func (s *stream) Close() error {
 // renewable is a connection between nodes whose session may expire.
 type renewable struct {
 	net.Conn
-	renewAt time.Time // zero for never
+	renewAt time.Time // when to switch to a new connection; zero for never
 }
 
 // Expiring reports whether the connection will be closed soon, so that the next request should use another one.

@@ -14,11 +14,11 @@ import (
 // maxUnauthenticated is how many connections to a controller listener may be authenticating at the same time.
 const maxUnauthenticated = 128
 
-// unauthenticated holds the connections that have not become a stream yet.
+// unauthenticated holds the incoming connections that have not finished authenticating.
 //
-// If there are too many, the network with the most connections loses its oldest one. So an attacker's idle connections
-// cannot lock out nodes on other networks. They cannot keep out nodes of their own network either, because a login takes
-// only milliseconds.
+// If there are too many, the oldest connection of the IP network with the most connections is closed. So an attacker's idle
+// connections cannot lock out nodes on other networks. They cannot lock out nodes on the attacker's own network either,
+// because a real node finishes its login within milliseconds, before its connection becomes the oldest.
 type unauthenticated struct {
 	mu    sync.Mutex
 	conns []pendingConn // the oldest first
@@ -26,7 +26,7 @@ type unauthenticated struct {
 
 type pendingConn struct {
 	conn net.Conn
-	from netip.Addr // see auth.NetworkOf
+	from netip.Addr // the peer's IP network; see auth.NetworkOf
 }
 
 // enter adds a connection. If there are too many now, it returns the one to close, else nil.
@@ -56,8 +56,8 @@ func (u *unauthenticated) leave(conn net.Conn) {
 	u.conns = slices.DeleteFunc(u.conns, func(c pendingConn) bool { return c.conn == conn })
 }
 
-// handshake performs the TLS handshake. A client can make this node compute a signature at no cost to itself, so a handshake
-// must hold one of a few slots (n.computes) while it computes.
+// handshake performs the TLS handshake. A client can make this node compute a signature at no cost to itself. To bound that
+// CPU use, a handshake must hold one of the few slots of the semaphore n.computes while it computes.
 func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Config) (*tls.Conn, error) {
 	under := &handshakeConn{Conn: conn, turns: n.computes, from: auth.Origin{Address: peerAddress(conn)}}
 	t := tls.Server(under, config)

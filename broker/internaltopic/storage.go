@@ -96,8 +96,8 @@ func (s Storage) Append(a coordinator.Append, done func(firstOffset int64, err e
 		a.Timeout, func(err error) { done(info.FirstOffset, err) })
 }
 
-// await calls done once: when the write can be acknowledged, when the timeout has passed, or when this broker no longer
-// leads the partition. A timeout of 0 means no timeout.
+// await calls done exactly once: when the write can be acknowledged, when the timeout has passed, or when this broker no
+// longer leads the partition. A timeout of 0 means no timeout.
 func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement, timeout time.Duration, done func(error)) {
 	switch {
 	case p.CanAcknowledge(ack):
@@ -125,9 +125,9 @@ func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement
 	}()
 }
 
-// when is like [replication.Partition.When], but keeps waiting if this broker also leads the partition in the very next
-// leader epoch. The log is unchanged in that case, so it still has the records. If the epoch has advanced by two or more,
-// another broker may have been the leader in between.
+// when calls done once the write can be acknowledged, like [replication.Partition.When]. But it keeps waiting if the leader
+// epoch advances by one and this broker is still the leader, because the log then still has the records. If the epoch has
+// advanced by two or more, another broker may have been the leader in between, so the write fails.
 func when(p *replication.Partition, ack replication.Acknowledgement, done func(error)) {
 	p.When(ack, func(err error) {
 		if errors.Is(err, protocol.ErrNotLeaderOrFollower) {

@@ -68,23 +68,24 @@ type Registry struct {
 	lines   atomic.Int64
 }
 
-// entry is one logger. The field effective is the level that applies. The fields own and set are guarded by Registry.mu.
+// entry is one logger. The field effective is the level that applies. The field own is the level configured for this logger,
+// and is valid only if the field set is true. These two are guarded by Registry.mu.
 type entry struct {
 	effective slog.LevelVar
 	own       slog.Level
 	set       bool
 }
 
-// New returns a registry whose root has the level.
+// New returns a registry whose root logger has the given level.
 func New(root slog.Level) *Registry {
 	r := &Registry{loggers: map[string]*entry{Root: {own: root, set: true}}}
 	r.settleLocked()
 	return r
 }
 
-// Logger returns the logger with a name, and registers the name if it is new. The logger writes to the handler, which
-// should accept all levels; it may also be the handler of the registry's root logger. Records of the root logger carry
-// no name.
+// Logger returns the logger with the given name, and registers the name if it is new. The logger writes to h, which should
+// accept all levels. If h is the handler of the registry's root logger, the root's level filter is bypassed. Records of the
+// root logger carry no name.
 func (r *Registry) Logger(name string, h slog.Handler) *slog.Logger {
 	r.mu.Lock()
 	e := r.loggers[name]
@@ -180,7 +181,7 @@ func (r *Registry) inheritedLocked(name string) slog.Level {
 type handler struct {
 	slog.Handler
 	level *slog.LevelVar
-	lines *atomic.Int64 // of the registry
+	lines *atomic.Int64 // the registry's count of written lines
 }
 
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {

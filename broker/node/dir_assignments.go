@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Limits on the replicas in one command and in one heartbeat to the controller.
+// The maximum number of replicas in one AssignReplicasToDirs request, and of failed replicas in one heartbeat.
 const (
 	dirsAssignedAtOnce = 2000
 	failuresToldAtOnce = 2000
@@ -38,11 +38,11 @@ type failedReplica struct {
 	othersInSync, others bool // whether the partition has other in-sync replicas, and any other replicas
 }
 
-// firstToReplace selects the failed replicas to report in one heartbeat, up to the given number. Replicas with another
-// in-sync replica come first. The controller removes those from the ISR, which makes room for others in the next
-// heartbeat. A replica without a successor stays in the ISR for as long as it is down, so if such replicas came first,
-// they could crowd out all others forever. Apart from that the order is deterministic, so that each heartbeat reports the
-// same replicas: the controller assumes that a replica has recovered when it is no longer reported.
+// firstToReplace selects the failed replicas to report in one heartbeat, up to the given number. Replicas whose partition
+// has another in-sync replica come first. The controller removes them from the ISR, which makes room in the next heartbeat.
+// A partition's last in-sync replica stays in the ISR for as long as it is down, so if such replicas came first, they could
+// crowd out all others forever. Apart from that the order is deterministic, so that each heartbeat reports the same
+// replicas: the controller assumes that a replica has recovered when it is no longer reported.
 func firstToReplace(failed []failedReplica, most int) []protocol.TopicPartition {
 	rank := func(r *failedReplica) int {
 		switch {

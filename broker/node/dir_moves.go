@@ -84,8 +84,8 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 // To continue the old copy, the broker would first have to compare it with the current log, which takes about as long as
 // copying.
 //
-// If the controller sends commands (ZooKeeper), this broker has no replicas until the first command arrives. Their moves are
-// skipped until then, and resume is called again after the command.
+// In a ZooKeeper cluster, this broker hosts no replicas until the controller's first command arrives. Until then resume
+// skips the moves of replicas that are assigned to this broker. It is called again after that command.
 func (m *dirMoves) resume() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
@@ -199,8 +199,8 @@ func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future 
 	return ctx.Err()
 }
 
-// keepDurable flushes the future log if fewer of its records are synced to disk than of the current log. Producers may
-// already have been told that those records are on disk.
+// keepDurable flushes the future log if it has fewer records synced to disk than the current log. Producers may already have
+// been told that those records are on disk, and that must still be true after the move.
 func keepDurable(current, future *log.Log) error {
 	if !future.IsLessDurableThan(current) {
 		return nil

@@ -45,8 +45,9 @@ func (n *Node) awaitOthers(ctx context.Context) {
 		if err == nil {
 			answered = time.Now()
 		}
-		// Without a controller it is unknown whether the other brokers will return. That happens when a whole cluster is
-		// being shut down.
+		// Stop waiting if the other brokers are stopping too, or if no controller has responded for a while. Without a
+		// controller, which is normal when a whole cluster is shut down, there is no way to know whether the other brokers
+		// will return.
 		if result.OthersLeave || time.Since(answered) > controllerPatience {
 			return
 		}

@@ -26,8 +26,8 @@ const (
 	shutdownSilence = 3 * time.Second
 )
 
-// Register registers this broker with the cluster. If there may be other brokers, it is fenced until Unfence. It is not
-// fenced if it is the only broker, or if the cluster is on ZooKeeper.
+// Register registers this broker with the cluster. The broker starts out fenced and stays so until [Node.Unfence] succeeds,
+// unless it runs standalone or the cluster uses ZooKeeper.
 func (n *Node) Register(ctx context.Context) error {
 	r := n.registration()
 	if known := n.Image().Broker(n.NodeID); known != nil && n.opts.Logs.WasClean() {
@@ -76,9 +76,9 @@ func (n *Node) registration() metadata.BrokerRegistration {
 	return r
 }
 
-// registerAgain registers this broker again if its registration has been replaced by that of an earlier process of the same
-// broker, whose request reached the controller late. It recognizes such a registration because it lists a data directory
-// that this process has locked. It does not replace the registration of another broker with the same id.
+// registerAgain repairs this broker's registration if a delayed request from an earlier process of the same broker has
+// overwritten it. Such a registration lists a data directory that this process has locked. If the registration lists no such
+// directory, it belongs to another broker with the same id, and registerAgain leaves it alone.
 func (n *Node) registerAgain(ctx context.Context) {
 	known := n.Image().Broker(n.NodeID)
 	if known == nil || !slices.ContainsFunc(n.opts.Logs.Dirs(), func(d log.DirStatus) bool { return d.Err == nil && slices.Contains(known.LogDirs, d.ID) }) {
@@ -99,7 +99,7 @@ func (n *Node) finalizeFeatures(ctx context.Context) {
 	var updates []metadata.FeatureUpdate
 	for _, f := range n.opts.Features {
 		if f.Name == "eligible.leader.replicas.version" || f.Name == "kraft.version" {
-			continue // older versions of this program lack these features and could not join
+			continue // older Barnabas versions lack these features, and could not join a cluster that has them
 		}
 		updates = append(updates, metadata.FeatureUpdate{Name: f.Name, Level: f.Max, Upgrade: metadata.FeatureUpgradeOnly})
 	}
@@ -125,7 +125,8 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 			absent = append(absent, id)
 		}
 	}
-	// A directory that failed earlier is no longer registered, but the partitions that were in sync there still name it.
+	// A directory that failed earlier is no longer registered, but the metadata of the in-sync replicas that it held still
+	// refers to it.
 	var failed []protocol.UUID
 	missing, alone := 0, 0 // replicas without a log, and those of them whose partition has no other in-sync replica
 	for topic := range image.Topics() {
@@ -159,8 +160,8 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 	return absent
 }
 
-// Epoch returns the broker epoch. If the controller sends commands (ZooKeeper), the store can register the broker again by
-// itself, so the epoch is then read from the metadata.
+// Epoch returns the broker epoch. With ZooKeeper, the metadata store can register the broker again without this Node's
+// involvement, so the epoch is read from the metadata.
 func (n *Node) Epoch() int64 {
 	if n.opts.Directed {
 		if registered := n.Image().Broker(n.NodeID); registered != nil {
@@ -195,7 +196,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 // in sync.
 func (n *Node) Unfence(ctx context.Context) error {
 	attempt, cancel := context.WithTimeout(ctx, shutdownSilence)
-	n.AssignDirs(attempt) // before the broker is unfenced, because leaders are elected then
+	n.AssignDirs(attempt) // do this first, because the controller elects leaders when it unfences the broker
 	cancel()
 	failing := request.RetryLog{Last: time.Now()} // so that the usual short wait is not logged
 	for {
@@ -224,7 +225,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Done) }) }
 
 func (n *Node) keepAlive(ctx context.Context) {
-	// The setting can be 0, as in Apache Kafka.
+	// The setting can be 0, as in Apache Kafka, but a ticker needs a positive interval.
 	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval)
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()

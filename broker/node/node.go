@@ -30,8 +30,8 @@ type Node struct {
 	incarnation protocol.UUID
 	epoch       atomic.Int64 // epoch of the registration
 	leaving     atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
-	// dirsAssigned is the last image for which AssignDirs had nothing to tell the controller. It is nil if AssignDirs has
-	// to check the replicas again, for example after one was moved.
+	// dirsAssigned is the last metadata image in which AssignDirs found every replica's directory recorded correctly. It is
+	// nil if AssignDirs has to check the replicas again, for example after one was moved.
 	dirsAssigned atomic.Pointer[metadata.Image]
 	wg           sync.WaitGroup
 }

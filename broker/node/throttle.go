@@ -22,8 +22,8 @@ const (
 )
 
 // copyThrottle limits the replication traffic of the replicas that an operator has listed (KIP-73): either what this
-// broker sends to followers, or what it copies as a follower. Only replicas that are behind wait, so that those in sync
-// stay in sync.
+// broker sends to followers, or what it copies as a follower. Only replicas that are out of sync are delayed, so that those
+// in sync stay in sync.
 type copyThrottle struct {
 	c        *request.Context
 	replicas string                          // the name of the topic setting that lists the throttled replicas

@@ -11,7 +11,7 @@ import (
 // Connection is a connection to another broker.
 type Connection struct {
 	*interbroker.Conn
-	timeout time.Duration // for a request, in addition to the time that the leader may wait
+	timeout time.Duration // limit for one request, on top of a fetch's MaxWaitMillis
 }
 
 // Fetch implements replication.LeaderConnection.

@@ -10,7 +10,7 @@ import (
 // is no such record, the result is the partition's end offset. Done is called once.
 type OffsetSearch struct {
 	Partition protocol.TopicPartition
-	Timestamp int64 // or one of the special timestamps of ListOffsets
+	Timestamp int64 // in milliseconds, or one of the special timestamps of ListOffsets
 	Done      func(int64, error)
 }
 

@@ -53,7 +53,8 @@ func (p *Peers) Connect(ctx context.Context, id int32) (Connection, error) {
 	return p.connect(ctx, id, (*interbroker.Dialer).Connect)
 }
 
-// ConnectFor connects to another broker for the requests of a client that has authenticated here.
+// ConnectFor connects to another broker in order to send requests on behalf of a client that has authenticated at this
+// broker.
 func (p *Peers) ConnectFor(ctx context.Context, id int32, who interbroker.Represented) (Connection, error) {
 	return p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
 		return d.ConnectFor(ctx, address, who)

@@ -14,7 +14,7 @@ import (
 type SenderOptions[T any] struct {
 	// Request builds one request from several items.
 	Request func([]T) kmsg.Request
-	// Answer handles the response, or the error if there is none. It must finish every item.
+	// Answer handles the response, or the error if the request failed. It must deliver a result for every item.
 	Answer func([]T, kmsg.Response, error)
 	// Together reports whether the next item may share a request with the items already taken, of which there is at least
 	// one. If Together is nil, any items may share a request.
@@ -45,7 +45,7 @@ type queue[T any] struct {
 // maxItems bounds the items of one request.
 const maxItems = 1000
 
-// requestTimeout bounds a request between coordinators and other brokers.
+// requestTimeout is the timeout of each request that a Sender sends.
 const requestTimeout = 30 * time.Second
 
 // NewSender returns a sender.
@@ -127,7 +127,7 @@ func (s *Sender[T]) exchange(broker int32, q *queue[T], items []T) (kmsg.Respons
 	return response, nil
 }
 
-// Close ends the idle connections; those in use end with the broker's context.
+// Close closes the idle connections. Requests in flight continue until they finish or the broker's context is cancelled.
 func (s *Sender[T]) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
