@@ -18,10 +18,10 @@ import (
 
 // produce is one Produce request, from decoding to its response.
 //
-// The request either joins the connection's current [run] of requests that are appended together, or the method begin
-// appends its records at once. If a partition cannot be acknowledged yet, the method wait parks the request. The response is
-// then sent by the last acknowledgement (produce.done) or by the timeout (produce.expire), whichever comes first. The
-// structs of requests that never waited are reused.
+// The request either joins the connection's current [run] of requests that are appended together, or [produce.begin] appends
+// its records at once. If a partition cannot be acknowledged yet, [produce.wait] parks the request. The response is then
+// sent by the last acknowledgement ([produce.done]) or by the timeout ([produce.expire]), whichever comes first. A produce
+// value goes back to the pool only if its request was never parked.
 type produce struct {
 	h    *Handlers
 	c    *Connection
@@ -31,7 +31,8 @@ type produce struct {
 
 	failed bool          // some partition got an error
 	waits  []produceWait // partitions whose acknowledgement has to wait
-	// The partitions with transactional batches; used until the last append.
+	// The partitions that receive transactional batches, each with the result of its verification. Cleared after the last
+	// append.
 	verified []verifiedPartition
 	passed   int          // number of entries in the slice above that verificationOf has moved past
 	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.wait has registered them all
@@ -40,13 +41,13 @@ type produce struct {
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
 
-	schemaDeadline time.Time // see schemaWait; zero until the registry is asked
+	schemaDeadline time.Time // when to stop waiting for the schema registry; zero until the first lookup
 }
 
 // produceWait is one partition that has been written and not yet replicated or synced.
 type produceWait struct {
 	partition *replication.Partition
-	index     int // in resp.Partitions
+	index     int // the partition's index in resp.Partitions
 	ack       replication.Acknowledgement
 }
 
@@ -103,7 +104,7 @@ func (p *produce) begin() {
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
 		if len(asked.Partitions) == 0 {
-			continue // Apache does not answer for it either
+			continue // Apache Kafka also omits such a topic from the response
 		}
 		topic, name, id, refusal := p.topic(image, asked)
 		p.resp.AddTopic(name, id)
@@ -294,8 +295,8 @@ func (p *produce) appended(partition *replication.Partition, info *log.AppendInf
 	}
 	ack := replication.Acknowledgement{
 		LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1,
-		// If this broker may have been replaced as leader, acks=1 also waits for replication: records on all in-sync
-		// replicas are safe, even if another broker leads by now.
+		// If another broker may have taken over as leader without this broker knowing, acks=1 also waits for replication.
+		// Records that are on all in-sync replicas survive such a leader change.
 		Replicated: p.req.Acks == -1 || p.h.mayBeReplaced(),
 		Synced:     info.MustSync,
 	}
@@ -433,8 +434,8 @@ func (p *produce) expire() {
 	p.sendWaited()
 }
 
-// sendWaited sends the response to a request that has waited. It does not reuse p, because a late partition may still call
-// done.
+// sendWaited sends the response to a request that was parked. It does not return p to the pool, because an acknowledgement
+// that arrives after the timeout still calls p.done.
 func (p *produce) sendWaited() {
 	r := p.r
 	p.resp.ThrottleMs = request.ThrottleMs(r)

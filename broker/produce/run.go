@@ -18,7 +18,8 @@ import (
 // Their records are appended together as soon as the read buffer holds no further request for the run. So a client that
 // keeps several small requests in flight costs only one append. The requests are answered in order, like all others.
 //
-// Invariant: the bodies of the requests lie in the connection's buffer, so the run ends before that buffer is moved.
+// Invariant: the request bodies point into the connection's read buffer, so the run must be flushed before that buffer
+// changes.
 type run struct {
 	partition *replication.Partition
 	acks      int16
@@ -90,7 +91,7 @@ func (c *Connection) joinRun(p *produce) bool {
 	}
 	h, r := c.h, p.r
 	if r.Intercepted() {
-		return false // ReplyAll bypasses the interceptor
+		return false // a run is answered with Conn.ReplyAll, which would bypass the request's interceptor
 	}
 	if limits := h.Quotas.Limits(); limits.Any(quota.Produce) || limits.Any(quota.Request) {
 		return false // the throttle time of one answer may delay the next request

@@ -23,8 +23,8 @@ const (
 	maxNamedRecords = 1000
 )
 
-// schemaChecks says which parts of a topic's records must name a schema: confluent.key.schema.validation and
-// confluent.value.schema.validation.
+// schemaChecks says whether a topic's record keys and values must start with a registered schema id. The fields reflect
+// confluent.key.schema.validation and confluent.value.schema.validation.
 type schemaChecks struct{ keys, values bool }
 
 func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schemaChecks) {
@@ -45,7 +45,7 @@ func schemaID(data []byte) int32 {
 
 // checkedPart is the keys or the values of a batch.
 type checkedPart struct {
-	name string // key or value
+	name string // "key" or "value"
 	of   func(*protocol.Record) []byte
 	// unknown starts as the set of all schema ids in this part of the batch. removeKnown then deletes the ids that the
 	// registry knows, which leaves the unknown ones.

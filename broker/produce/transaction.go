@@ -65,9 +65,9 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 	return nil
 }
 
-// begin starts the verification in the partition's log. If this broker does not lead the partition at this moment, the batch
-// is refused, even if the broker becomes leader a moment later. Otherwise the batch would be appended without a
-// verification.
+// begin starts the verification in the partition's log. If this broker does not lead the partition, begin records an error
+// so that the batch is refused. Without that error, a broker that became leader just before the append would append the
+// batch unverified.
 func (v *verifiedPartition) begin(hosted *replication.Partition, producer txn.Producer, sequence int32) {
 	if hosted == nil {
 		v.err = protocol.ErrNotLeaderOrFollower

@@ -10,7 +10,7 @@ import (
 // Client gives one connection access to its sensors, which measure its use of each quota. It looks them up once, and caches
 // them until the limits, the user or the client id change. The zero value is ready for use.
 type Client struct {
-	Address netip.Addr // of the peer. Constant
+	Address netip.Addr // the peer's address; never changes
 
 	mu       sync.Mutex
 	limits   *Limits
@@ -25,7 +25,8 @@ type found struct {
 	known  bool
 }
 
-// find returns the sensor and the bound of the client's quota of a kind; nil if it has none.
+// find returns the sensor and the limit for the client's quota of the given kind. The sensor is nil if no such quota
+// applies.
 func (c *Client) find(m *Manager, kind Kind, user, clientID string, now time.Time) (*sensor, float64) {
 	l := m.limits.Load()
 	if !l.Any(kind) {
@@ -72,8 +73,8 @@ func (c *Client) locked(m *Manager, kind Kind, user, clientID string, now time.T
 }
 
 // Record counts amount against the client's quota of the given kind, and returns how long the client must be throttled. For
-// the kind Request that is at most one window. For ControllerMutation the client may go further into debt, which
-// [Client.Admit] does not allow.
+// the kind Request, that time is at most one quota window. ControllerMutation uses a token bucket, and Record spends the
+// tokens even if the balance is already negative (the client is "in debt"), whereas [Client.Admit] refuses.
 func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.locked(m, kind, user, clientID, now)
 	if s == nil {
@@ -93,8 +94,8 @@ func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount flo
 	return s.waits(ms)
 }
 
-// Take is like Record, but counts nothing if the client must be throttled. It is for a fetch over its quota, whose response
-// is then left empty.
+// Take is like Record, but counts nothing if the client must be throttled. Fetch uses it: a fetch that exceeds the quota
+// gets an empty response, so its bytes must not be counted.
 func (c *Client) Take(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.locked(m, kind, user, clientID, now)
 	if s == nil {

@@ -16,7 +16,7 @@ const (
 	Fetch                          // bytes of fetch responses per second
 	Request                        // percent of one thread's time
 	ControllerMutation             // partitions created or deleted per second
-	ConnectionCreation             // connections per second, of one address
+	ConnectionCreation             // new connections per second from one IP address
 
 	kindCount
 )
@@ -41,7 +41,7 @@ func NewLimits(quotas iter.Seq2[metadata.QuotaEntity, map[string]float64]) *Limi
 	l := &Limits{}
 	for entity, values := range quotas {
 		if ip, err := netip.ParseAddr(entity.IP.Name); err == nil {
-			entity.IP.Name = ip.Unmap().String() // Java's tools write 0:0:0:0:0:0:0:1
+			entity.IP.Name = ip.Unmap().String() // normalize the address: Java's tools write ::1 as 0:0:0:0:0:0:0:1
 		}
 		for kind, key := range keys {
 			value, ok := values[key]

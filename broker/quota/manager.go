@@ -16,17 +16,18 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Options of a Manager. The zero value of each field means Kafka's default.
+// Options of a Manager. A field that is zero gets the default given in its comment.
 type Options struct {
 	Windows              int           // quota.window.num; 11
 	WindowSize           time.Duration // quota.window.size.seconds; 1 s
 	ControllerWindows    int           // controller.quota.window.num; 11
 	ControllerWindowSize time.Duration // controller.quota.window.size.seconds; 1 s
-	// MaxSensors limits how many client ids of one client are measured separately, where a client is a user at an address.
-	// The default is 10,000, and all clients together may have twice as many. Clients choose their ids freely, so a client's
-	// ids beyond the limit share one sensor.
+	// MaxSensors limits the number of sensors, each of which measures the usage of one quota entity, such as a client id.
+	// One client (a user at an address) may create up to MaxSensors of them, and all clients together twice as many. The
+	// limit is needed because clients choose their ids freely. A client's ids beyond the limit share one overflow sensor.
+	// The default is 10,000.
 	MaxSensors int
-	// IdleAfter is how long the sensor of an idle client is kept; an hour.
+	// IdleAfter is how long the sensor of an idle client is kept. The default is one hour.
 	IdleAfter time.Duration
 }
 
@@ -51,7 +52,7 @@ type sensorKey struct {
 // owner is the client that a sensor is charged to in Manager.places.
 type owner struct {
 	user    string
-	address netip.Addr // see auth.NetworkOf
+	address netip.Addr // the client's IP network; see auth.NetworkOf
 }
 
 // sensor measures one kind of use, for all clients that share the quota.
@@ -65,7 +66,7 @@ type sensor struct {
 	bound     float64
 	lastMs    int64
 	throttled int64 // how often a client was throttled
-	waitedMs  int64 // for how long, in all
+	waitedMs  int64 // the total throttle time
 	dead      bool  // the manager has removed it; look it up again
 }
 
@@ -89,7 +90,8 @@ func (m *Manager) SetLimits(l *Limits) { m.limits.Store(l) }
 // Limits returns the limits in force.
 func (m *Manager) Limits() *Limits { return m.limits.Load() }
 
-// maxClientIDBytes is the length above which a sensor has only the beginning and a digest of its client id.
+// maxClientIDBytes is the longest client id that a sensor stores in full. A longer id is truncated, and its digest is
+// appended.
 const maxClientIDBytes = 256
 
 // sensorOf returns the sensor for the key, and creates it if there is none. A new sensor is charged to the given owner.
@@ -194,11 +196,11 @@ func (s *sensor) waits(ms int64) time.Duration {
 // Usage is what one sensor has measured.
 type Usage struct {
 	Kind      Kind
-	Entity    metadata.QuotaEntity // only the user, if there is one, for client ids beyond Options.MaxSensors
+	Entity    metadata.QuotaEntity // the user alone, if any, for an overflow sensor; see Options.MaxSensors
 	Bound     float64
-	Rate      float64       // per second; for ControllerMutation the tokens left
+	Rate      float64       // usage per second; for ControllerMutation, the tokens left
 	Throttled int64         // how often a client was throttled
-	Waited    time.Duration // in all
+	Waited    time.Duration // the total throttle time
 }
 
 // Usages returns what all sensors have measured, those with the longest throttling first.

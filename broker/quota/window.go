@@ -2,11 +2,11 @@ package quota
 
 import "math"
 
-// sample is the use in one part of a window.
+// sample is the usage recorded during one interval of a [window].
 type sample struct {
 	value   float64
 	startMs int64
-	lastMs  int64 // of the last event
+	lastMs  int64 // when usage was last recorded
 }
 
 // window measures a rate over the latest samples, as Kafka's Rate does over a SampledStat. A new sample begins when

@@ -23,8 +23,8 @@ type Right struct {
 // incomplete entry in the table of APIs cannot go unnoticed.
 type Rights [server.MaxAPIKey][]Right
 
-// NodePrincipal is the principal of a node that has proved that it knows the cluster's secret.
-// Only a delegation token can give a client the same name.
+// NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
+// principal only through a delegation token, which decideByProof checks for.
 var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 
 // Authorize reports whether the request's principal may do op to resource. A refusal is logged
@@ -72,8 +72,8 @@ func (c *Context) decide(r *server.Request, op acl.Operation, resource acl.Resou
 	return ClientOf(r).decisions.Authorize(c.ACLs, r.Session.Principal, r.Session.Host, op, resource)
 }
 
-// IsBetweenNodes reports whether nodes send each other requests with this API key, and the session has the right that they
-// need for it: ClusterAction. It grants nothing and logs nothing. It is safe for concurrent use.
+// IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
+// has the ClusterAction permission that it requires. It grants nothing and logs nothing. It is safe for concurrent use.
 func (c *Context) IsBetweenNodes(s *server.Session, key int16) bool {
 	if key < 0 || key >= server.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
 		return false
@@ -167,8 +167,8 @@ func Event(r *server.Request, kind audit.Kind, outcome audit.Outcome) audit.Even
 		CorrelationID: r.CorrelationID}
 }
 
-// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. If
-// it returns an error for the outcome audit.Begun, the topics must not be created.
+// AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. The
+// outcome audit.Begun records the intention beforehand; if that call fails, the topics must not be created.
 func (c *Context) AuditCreation(r *server.Request, outcome audit.Outcome, names []string) error {
 	if !c.Audit.Enabled() || len(names) == 0 {
 		return nil

@@ -30,7 +30,7 @@ type Client struct {
 	Exempt bool
 }
 
-// Shared returns the client itself; see ClientOf.
+// Shared returns c. Through this method, ClientOf finds the Client that is embedded in a connection's handler.
 func (c *Client) Shared() *Client { return c }
 
 // ClientOf returns the client that has sent a request.

@@ -24,7 +24,7 @@ type Context struct {
 	Metadata metadata.Store
 	Config   func() *config.Config // returns the effective settings, including dynamic ones
 	Replicas *replication.Manager
-	Sockets  *server.Server // timers and the memory that requests share
+	Sockets  *server.Server // provides timers and the memory pool that requests share
 	Quotas   *quota.Manager
 	Metrics  Metrics
 	Deleted  DeletedNames
@@ -35,7 +35,7 @@ type Context struct {
 	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
 	Audit    *audit.Log              // nil if there is none
 	Refusals audit.Repeats           // rate-limits log lines about denials
-	// OnRefusal is called for each refusal of an authorizer, in the goroutine of the request. It may be nil.
+	// OnRefusal is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.
 	OnRefusal func(acl.Action, acl.Decision)
 }
 

@@ -31,8 +31,8 @@ func (m *Metrics) CountProduces(p *replication.Partition, requests int) {
 	p.Traffic.Produces.Add(int64(requests))
 }
 
-// CountFailedProduce counts a failed append if Apache Kafka would count it. Alerts rely on restarts and leader elections
-// not increasing this counter.
+// CountFailedProduce counts a failed append if Apache Kafka would count it. Errors that are normal during restarts and
+// leader elections are left out, because operators alert on this counter.
 func (m *Metrics) CountFailedProduce(p *replication.Partition, err error) {
 	var shape *protocol.ShapeError // malformed requests are rejected before they reach the log
 	if errors.As(err, &shape) {

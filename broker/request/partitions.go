@@ -18,7 +18,7 @@ func (c *Context) Hosted(topic string, n int32) (*replication.Partition, error) 
 // NOT_LEADER_OR_FOLLOWER, which makes the client refresh its metadata. Otherwise it is UNKNOWN_TOPIC_OR_PARTITION.
 func (c *Context) WhyNotHosted(topic string, n int32) error {
 	if c.Deleted.Has(topic) {
-		return protocol.ErrUnknownTopicOrPartition // the replicas stop before every broker's metadata drops the topic
+		return protocol.ErrUnknownTopicOrPartition // a deleted topic's replicas may stop while the metadata still lists it
 	}
 	if c.Image().Partition(protocol.TopicPartition{Topic: topic, Partition: n}) != nil {
 		return protocol.ErrNotLeaderOrFollower

@@ -5,8 +5,8 @@ import "time"
 // retryLogInterval is the time between two log lines about the same repeated failure.
 const retryLogInterval = 10 * time.Second
 
-// RetryLog limits the log lines about a failure that is retried. The zero value logs the first failure at once. It has no
-// lock.
+// RetryLog limits the log lines about a failure that is retried. The zero value logs the first failure at once. It is not
+// safe for concurrent use.
 type RetryLog struct{ Last time.Time }
 
 // IsDue reports whether to log now.
