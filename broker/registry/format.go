@@ -26,7 +26,8 @@ type content interface {
 	// Text returns the text to store, without insignificant parts such as white space. If normalize is true, elements whose
 	// order does not matter are sorted.
 	Text(normalize bool) string
-	// reads returns the reasons why a reader with this schema cannot read all data of a writer's schema of the same type.
+	// reads returns the reasons why a reader with this schema cannot read all data written with the schema writer. Both
+	// schemas must have the same type.
 	reads(writer content) (problems []string, err error)
 }
 
@@ -48,7 +49,8 @@ func (c protobufContent) reads(writer content) ([]string, error) {
 	return c.Reads(writer.(protobufContent).Schema)
 }
 
-// parse reads a schema of a type. It returns a panic as an error: no schema of a client may end the broker.
+// parse parses a schema of the given type. It converts a panic into an error, so that a client's schema cannot crash the
+// broker.
 func parse(kind, text string, imports []document.Import) (c content, err error) {
 	defer fault.Recover(&err)
 	switch kind {

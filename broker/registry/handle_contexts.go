@@ -77,8 +77,8 @@ func isPrintable(text string, maxBytes int) bool {
 	return len(text) <= maxBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// selection returns a filter for the subjects that the query parameter subjectPrefix selects. The argument otherwise is the
-// default, used if the request has neither that parameter nor a context prefix in its path.
+// selection returns a filter for the subjects that match the query parameter subjectPrefix. If the request has neither that
+// parameter nor a context prefix in its path, the function's argument is used as the subject prefix.
 func (c *call) selection(otherwise string) func(subject string) bool {
 	given := c.query.Get("subjectPrefix")
 	if !c.query.Has("subjectPrefix") && !c.within.isGiven {
@@ -95,7 +95,8 @@ func (c *call) selection(otherwise string) func(subject string) bool {
 	}
 }
 
-// listContexts answers with the contexts in which the caller sees a subject, or with all if it may describe the cluster.
+// listContexts responds with the contexts that contain a subject visible to the caller. A caller that may describe the
+// cluster gets all contexts.
 func (c *call) listContexts() (any, error) {
 	shown, seesAll := map[string]bool{"": true}, c.who.Sees(acl.Describe, acl.Cluster())
 	err := c.view(func(s *State) error {

@@ -14,14 +14,14 @@ import (
 
 // candidate is a schema that a client has sent, to register it or to compare it.
 type candidate struct {
-	context    string // of the subject
-	kind       string // the type
+	context    string // the context of the subject
+	kind       string // the schema type: AVRO, JSON or PROTOBUF
 	text       string // the text that would be written to the topic
 	references []Reference
-	form       string // see formOf
-	lacksTopic bool   // see call.hasTopic
+	form       string // a digest that is the same for equal schemas; see formOf
+	lacksTopic bool   // the subject may not use the reserved memory; see call.hasTopic
 	parsed     content
-	id, number int // that the client has chosen for an import; 0 for none
+	id, number int // the schema id and version number that the client chose for an import; 0 for none
 }
 
 // candidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
@@ -77,13 +77,13 @@ func (c *call) candidate() (s candidate, err error) {
 	if len(s.text) > document.MaxTextBytes {
 		return s, errorf(codeSchemaTooLarge, "The schema would be stored with %d bytes, more than %d", len(s.text), document.MaxTextBytes)
 	}
-	if s.form == "" { // it would be equal to every other schema that this registry cannot read
+	if s.form == "" { // all unparsable schemas have the empty digest, so this one would equal them
 		return s, errorf(codeInvalidSchema, "The schema cannot be compared with others")
 	}
 	return s, nil
 }
 
-// read parses the text of a candidate that has its type and its references.
+// read parses text and fills in the rest of the candidate. The caller has already set s.kind and s.references.
 func (s *candidate) read(text string, imports []document.Import, normalize bool) (err error) {
 	if s.kind == typeProtobuf {
 		text = protobuf.AsText(text)
@@ -117,7 +117,8 @@ func (c *call) references(s *candidate, field json.RawMessage) (imports []docume
 		imports, err = state.imports(s.context, s.references)
 		return err
 	})
-	// checked after c.view, because a caller may be allowed to read a subject through a schema that refers to it
+	// Check the permissions only now that c.view has refreshed the State. The check depends on the State, because a caller
+	// may also read a version if a subject that it can read refers to that version.
 	for _, r := range resolve(s.context, s.references) {
 		if err := c.checkReadable(r.Subject, r.Version); err != nil {
 			return nil, err
@@ -186,7 +187,7 @@ func (c *call) register() (any, error) {
 	}
 	var id int
 	err = c.who.Administer(c.resource(), "register a schema", func() (err error) {
-		defer c.meter.set(c.meter.set(false)) // charge the caller for the time of the comparisons; see work.do
+		defer c.meter.set(c.meter.set(false)) // pause the quota meter; work.do runs it during the comparisons
 		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/protobuf"
 )
 
-// checkReadable returns an error unless the caller may read a version, see find.
+// checkReadable returns an error unless the caller may read the given version of the subject. [call.find] explains the rule.
 func (c *call) checkReadable(subject string, number int) error {
 	if sees(c.who, subject) {
 		return nil
@@ -39,7 +39,7 @@ type versionAnswer struct {
 }
 
 type schemaAnswer struct {
-	Type       string          `json:"schemaType,omitempty"` // not for Avro
+	Type       string          `json:"schemaType,omitempty"` // omitted for Avro
 	References []Reference     `json:"references,omitempty"`
 	Metadata   json.RawMessage `json:"metadata,omitempty"`
 	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
@@ -139,7 +139,7 @@ func (c *call) find() (v *Version, err error) {
 		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return sees(c.who, subject) })
 		return err
 	})
-	if !readable { // the same answer, whether the version exists or not
+	if !readable { // deny in the same way whether or not the version exists
 		if err := check(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
@@ -181,7 +181,7 @@ func (c *call) getReferencedBy() (any, error) {
 	ids := []int{}
 	c.h.store.View(func(s *State) {
 		for _, by := range s.referencedBy(v, false) {
-			if by.Schema.Context == v.Schema.Context && sees(c.who, by.Subject) { // other contexts have other ids
+			if by.Schema.Context == v.Schema.Context && sees(c.who, by.Subject) { // an id is meaningful only in its own context
 				ids = append(ids, by.Schema.ID)
 			}
 		}
@@ -209,8 +209,9 @@ func (c *call) listSchemas() (any, error) {
 	return versionList(page(c, list)), err
 }
 
-// schema returns the schema with the id in the path; see State.readable. The schema of an id does not change, so the topic
-// is not read if the context that the request names has the id, the caller may see it, and other contexts do not count.
+// schema returns the schema with the id in the path; see State.readable. The schema of an id never changes, so the topic is
+// not read if the current State settles the answer. That is the case if the requested context has the id, the caller may see
+// the schema, and no schema in another context could take precedence.
 func (c *call) schema() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
 	if err != nil {
@@ -229,7 +230,7 @@ func (c *call) schema() (*Schema, error) {
 	if c.h.store.View(look); isCertain {
 		return found[0], nil
 	}
-	if err := c.refresh(); err != nil && !isOwn { // as in view, the last State has to do
+	if err := c.refresh(); err != nil && !isOwn { // if the topic is unreadable, a match in the requested context will do
 		return nil, err
 	}
 	switch c.h.store.View(look); len(found) {
@@ -270,7 +271,7 @@ func (c *call) getSchema() (any, error) {
 		return nil, err
 	}
 	if s.Context != contextOf(qualify(c.within.context, c.query.Get("subject"))) {
-		a.References = resolve(s.Context, s.References) // the client would look for them in the default context
+		a.References = resolve(s.Context, s.References) // qualify the subjects, or the client would look in the default context
 	}
 	if c.flag("fetchMaxId") {
 		c.h.store.View(func(state *State) { a.MaxID = state.space(s.Context).maxID })
@@ -289,7 +290,8 @@ func (c *call) getSchemaText() (any, error) {
 	return s.raw(), nil
 }
 
-// versionsOf returns the versions that have the id in the path, without those of subjects that the caller may not see.
+// versionsOf returns the versions whose schema has the id given in the request path. It omits subjects that the caller may
+// not see.
 func (c *call) versionsOf() (list []*Version, err error) {
 	found, err := c.schema()
 	if err != nil {

@@ -24,7 +24,8 @@ import (
 // contentType is the content type of the responses of Confluent's registry.
 const contentType = "application/vnd.schemaregistry.v1+json"
 
-// maxBodyBytes is larger than the longest schema, because JSON needs escapes in a schema's text.
+// maxBodyBytes limits a request body. It is larger than the longest schema, because the schema is sent as a JSON string with
+// escapes.
 const maxBodyBytes = 3 * document.MaxTextBytes
 
 // Handler is the HTTP API. Its requests come from a [httpapi.Server].
@@ -32,7 +33,7 @@ type Handler struct {
 	store  *Store
 	logger *slog.Logger
 	mux    http.ServeMux
-	turns  *auth.Turns // see work
+	turns  *auth.Turns // limits concurrent parsing and comparing of schemas; see [work]
 
 	failing struct { // limits how often failures of the schemas topic are logged
 		mu   sync.Mutex
@@ -46,7 +47,7 @@ type call struct {
 	h       *Handler
 	who     *request.Caller
 	query   url.Values
-	meter   *meter // nil if no client has a quota on time
+	meter   *meter // measures the request's working time; nil if no request_percentage quota is set
 	within  prefix
 	subject string // the subject in the path, qualified with its context; only the context if the path has no subject
 }
@@ -201,11 +202,11 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 	w.Write(encoded)
 }
 
-// noContent is the response to what succeeds without a result.
+// noContent is the result of a request that succeeds without a response body (HTTP 204).
 type noContent struct{}
 
-// versionList is a response with whole schemas. All of them together can take hundreds of megabytes, so each is encoded
-// when it is sent.
+// versionList is a response that contains whole schemas. Together they can take hundreds of megabytes, so they are encoded
+// and written one at a time.
 type versionList []*Version
 
 func (l versionList) writeTo(w io.Writer) {

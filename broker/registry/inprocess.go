@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// Client returns a client of this registry whose requests stay in the process. They have the rights of a caller, and are
-// logged and audited as its own. The client is cheap to make and need not be closed.
+// Client returns a client of this registry whose requests stay in the process. The requests are authorized, logged and
+// audited as if the given caller had sent them. The client is cheap to make and need not be closed.
 func (h *Handler) Client(who *request.Caller) (*sr.Client, error) {
 	return sr.NewClient(sr.URLs("http://registry"), sr.HTTPClient(&http.Client{Transport: inProcess{h, *who}}))
 }

@@ -10,9 +10,10 @@ const (
 	// trustedFor is how long RemoveKnown accepts known ids without checking the topic for changes. During that time it may
 	// accept the id of a version that was permanently deleted through another broker.
 	trustedFor = 10 * time.Second
-	// glance is the longest that such a check may delay a caller whose ids are all known.
+	// glance is the timeout of that periodic check, and so the longest delay for a caller whose ids are all known.
 	glance = 200 * time.Millisecond
-	// firstSchemaWait is how long this broker may take to learn that another broker has created the topic.
+	// firstSchemaWait is how long RemoveKnown keeps retrying while the registry appears to be empty. Another broker may just
+	// have created the topic, and this broker may not know of it yet.
 	firstSchemaWait = time.Second
 )
 

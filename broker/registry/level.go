@@ -13,9 +13,9 @@ type Level string
 // The levels. A transitive level compares with all earlier versions, the others only with the latest one.
 const (
 	None               Level = "NONE"
-	Backward           Level = "BACKWARD" // consumers with the new schema read what the old one wrote
+	Backward           Level = "BACKWARD" // consumers with the new schema can read data written with the old one
 	BackwardTransitive Level = "BACKWARD_TRANSITIVE"
-	Forward            Level = "FORWARD" // consumers with the old schema read what the new one writes
+	Forward            Level = "FORWARD" // consumers with the old schema can read data written with the new one
 	ForwardTransitive  Level = "FORWARD_TRANSITIVE"
 	Full               Level = "FULL"
 	FullTransitive     Level = "FULL_TRANSITIVE"

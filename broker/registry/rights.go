@@ -32,9 +32,10 @@ func namedTopic(subject string) (topic string, ok bool) {
 	})
 }
 
-// hasTopic reports whether the subject may use the memory that is reserved for existing topics; see reservedFrom. Each
-// topic has two such subjects, TOPIC-key and TOPIC-value in the default context. For any other subject only super users may
-// use the reserve, because one topic can have many of those.
+// hasTopic reports whether the request's subject may use the part of the registry's memory that is reserved for existing
+// topics; see reservedFrom. That is true for TOPIC-key and TOPIC-value in the default context if the topic exists, and for
+// the settings of a whole context. For any other subject only super users may use the reserve, because there is no limit on
+// how many such subjects one topic has.
 func (c *call) hasTopic() bool {
 	if topic, ok := namedTopic(c.subject); ok {
 		return c.who.Context.Image().Topic(topic) != nil
@@ -50,8 +51,8 @@ func sees(c *request.Caller, subject string) bool {
 	return c.IsSuper()
 }
 
-// check returns an error unless a caller may do op to a subject. It needs that right to the subject's topic. Subjects
-// without a topic are for super users only.
+// check returns an error unless the caller may perform op on the subject. The caller needs the permission for op on the
+// subject's topic. Subjects without a topic are for super users only.
 func check(c *request.Caller, op acl.Operation, subject string) error {
 	topic, ok := topicOf(c, subject)
 	if ok && c.May(op, acl.Resource{Type: acl.TopicResource, Name: topic}) || !ok && c.MayAsSuper(op, "Subject:"+subject) {
@@ -68,8 +69,9 @@ func checkCluster(c *request.Caller) error {
 	return errorf(codeForbidden, "User is denied operation %s on the cluster", acl.Alter.Name())
 }
 
-// checkAddition returns an error unless the caller may add a version, a level or a mode to what all clients share. The
-// caller has the right to change the subject.
+// checkAddition returns an error if the caller may not add a version, a compatibility level or a mode to the registry,
+// because that would create a context (see checkContext) or its topic has used up its share of memory (see
+// State.checkShare). The permission to change the subject has already been checked.
 func (c *call) checkAddition() error {
 	if err := c.checkContext(); err != nil {
 		return err
@@ -83,8 +85,9 @@ func (c *call) checkAddition() error {
 	})
 }
 
-// checkBesideImport returns an error if only the subject's own mode allows a new schema, in a context that is in the mode
-// IMPORT, and the caller may not alter the cluster. The schema would take an id that is still to be imported.
+// checkBesideImport protects an import in progress. It returns an error if the context is in IMPORT mode, the subject
+// overrides that with READWRITE, and the caller may not alter the cluster. A new schema would get the next free id, which a
+// schema that has yet to be imported may need.
 func (c *call) checkBesideImport() error {
 	var own, all string
 	c.h.store.View(func(s *State) {

@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// Schema is a text with its id. Versions with the same text share the id, in all subjects of a context.
+// Schema is the text of a schema together with its id. Within a context, all versions with the same text share one id, even
+// across subjects.
 type Schema struct {
-	Context    string // see split
+	Context    string // a prefix such as ":.dev:", or "" for the default context
 	ID         int
 	Type       string // AVRO, JSON or PROTOBUF
 	Text       string
@@ -17,11 +18,11 @@ type Schema struct {
 	Metadata   json.RawMessage // a field of Confluent's registry; nil if absent
 	RuleSet    json.RawMessage // a field of Confluent's registry; nil if absent
 
-	form     string          // see formOf
+	form     string          // a digest that is the same for equal schemas; see formOf
 	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
 	subjects map[string]bool // subjects that use or have used it; rights to any one of them allow reading it by id
-	size     int             // see State.size
-	isGone   bool            // see State.gone
+	size     int             // approximate memory use in bytes
+	isGone   bool            // no version uses it any more; see State.gone
 }
 
 // Version is one version of a subject. It is immutable: a change replaces it by another Version.
@@ -31,9 +32,9 @@ type Version struct {
 	Deleted bool // soft-deleted: still returned to requests that ask for deleted versions
 	Schema  *Schema
 
-	key   []byte                     // of its record
-	value map[string]json.RawMessage // of its record, including fields that this registry does not know
-	size  int                        // see State.size; without the schema
+	key   []byte                     // the key of the version's record in the topic
+	value map[string]json.RawMessage // that record's value, including fields that this registry does not know
+	size  int                        // approximate memory use in bytes, without the schema
 }
 
 // State is the content of the topic up to one offset.
@@ -43,18 +44,19 @@ type Version struct {
 type State struct {
 	subjects map[string][]*Version
 	contexts map[string]*idSpace
-	users    map[place]map[place]int // the versions whose schemas refer to a version, and how often
+	users    map[place]map[place]int // for each version, the versions that refer to it, with reference counts
 	configs  map[string]config       // by subject, or by context
 	modes    map[string]mode         // by subject, or by context
 
 	// size is about how many bytes of memory all schemas, versions, levels and modes take, without the schemas in gone.
 	size int
-	// gone are the schemas whose last version was deleted permanently, the oldest first. Records may still need them, so
-	// they can be read by id as long as they take no more than maxGone bytes, or until a restart after the topic was compacted.
+	// gone holds the schemas whose last version was deleted permanently, oldest first. Consumers may still need them to
+	// decode old records, so they stay readable by id. They are dropped when together they exceed maxGone bytes, or by a
+	// restart after the topic was compacted.
 	gone      []*Schema
 	goneSize  int
 	maxGone   int
-	goneUsers map[place]map[*Schema]bool // those of them that refer to a version
+	goneUsers map[place]map[*Schema]bool // for each version, the schemas in gone that refer to it
 }
 
 func newState() *State {
@@ -79,7 +81,7 @@ func (s *State) putVersion(v *Version) {
 		s.subjects[v.Subject] = next
 		s.drop(versions[i])
 	case i == len(versions):
-		s.subjects[v.Subject] = append(versions, v) // readers of the shorter slice do not see it
+		s.subjects[v.Subject] = append(versions, v) // safe: a reader that holds the old slice does not see the new element
 	default:
 		s.subjects[v.Subject] = slices.Insert(slices.Clone(versions), i, v)
 	}
@@ -91,7 +93,8 @@ func find(versions []*Version, number int) (i int, found bool) {
 }
 
 func (s *State) removeVersion(subject string, number int) {
-	// The number can be used again, and the ids of schemas that refer to it would then mean something else.
+	// Forget the permanently deleted schemas that refer to this version. Its number can be reused for a different schema,
+	// which would change their meaning.
 	for user := range s.goneUsers[place{subject, number}] {
 		s.forget(user)
 	}
@@ -183,7 +186,7 @@ func (s *State) markGone(schema *Schema) {
 	}
 }
 
-// unmarkGone is the reverse of markGone, but leaves the slice as it is.
+// unmarkGone undoes markGone, except that it leaves the schema in the slice s.gone.
 func (s *State) unmarkGone(schema *Schema) {
 	schema.isGone = false
 	s.goneSize -= schema.size

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// find returns the newest version of a subject whose schema has the given form (see formOf), or nil.
+// find returns the newest version of a subject whose schema has the given digest (see formOf), or nil.
 func (s *State) find(subject, form string, deleted bool) *Version {
 	versions := s.Versions(subject, deleted)
 	for _, v := range slices.Backward(versions) {
@@ -39,9 +39,10 @@ const (
 	maxShareBytes    = reservedFrom / 2 // see checkShare
 )
 
-// checkShare returns an error if the subjects that have the rights of one topic may take no more memory. With a mapped
-// prefix, or in contexts, a topic has any number of subjects. Without this limit, the right to one topic would be enough to
-// leave no room for such subjects of all others. Requests that run at the same time can exceed the limit by their schemas.
+// checkShare returns an error if the subjects that are governed by one topic's ACLs have reached maxShareBytes together. A
+// topic can govern any number of subjects, through contexts or through a subject prefix that is mapped to it. Without this
+// limit, a client with access to a single topic could fill all unreserved memory. Concurrent requests can overshoot the
+// limit by the size of their schemas.
 func (s *State) checkShare(isOfTopic func(subject string) bool) error {
 	if s.size < maxShareBytes {
 		return nil
@@ -86,8 +87,8 @@ func (s *State) checkRoom(size int, hasTopic bool) error {
 	return nil
 }
 
-// register returns the id of a new version of a subject, and the records to write. If the context has an equal schema,
-// the new version gets its id and its text.
+// register returns the schema id for a new version of a subject, and the records to write. If the context already contains
+// an equal schema, the new version reuses that schema's id and text.
 func (s *State) register(subject string, given candidate) (id int, records []record, err error) {
 	sp := s.space(contextOf(subject))
 	if ids := sp.ids[given.form]; len(ids) > 0 {
@@ -101,9 +102,9 @@ func (s *State) register(subject string, given candidate) (id int, records []rec
 	return id, records, nil
 }
 
-// importVersion returns the records that add a version with the id that the client has chosen, and with its number unless
-// that is 0. It returns none if the subject has the version already. Compatibility is not checked. It refuses to change the
-// schema of an existing id or version.
+// importVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's
+// version number too, unless that is 0. It returns no records if the subject has the version already. Compatibility is not
+// checked. It refuses to change the schema of an existing id or version.
 func (s *State) importVersion(subject string, given candidate) ([]record, error) {
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err
@@ -138,7 +139,7 @@ func (s *State) nextNumber(subject string) int {
 	return 1
 }
 
-// addVersion returns the records of a version. The id is new, or that of a schema that is equal to the given one.
+// addVersion returns the records that add a version. The id must be unused, or belong to a schema equal to the given one.
 func (s *State) addVersion(subject string, number, id int, given candidate) ([]record, error) {
 	if number > math.MaxInt32 {
 		return nil, errorf(codeInvalidVersion, "Subject '%s' has reached the highest possible version", subject)

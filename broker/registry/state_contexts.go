@@ -12,8 +12,8 @@ import (
 // and modes of a whole context are stored under the prefix as if it were a subject.
 
 const (
-	contextMark = ":."  // begins a subject that names its context
-	anyContext  = ":*:" // begins a prefix of subjects in all contexts
+	contextMark = ":."  // starts a subject name that includes its context
+	anyContext  = ":*:" // starts a subject prefix that matches in all contexts
 	// globalContext has no subjects. Its level and its mode apply to contexts that do not set their own.
 	globalContext = ":.__GLOBAL:"
 )
@@ -57,7 +57,7 @@ func qualify(context, subject string) string {
 // labelOf returns the name of a context as clients write it: .dev, or a dot for the default one.
 func labelOf(context string) string { return cmp.Or(strings.Trim(context, ":"), ".") }
 
-// contextNamed is the reverse of labelOf. The dot may be left out, and colons may be around the name.
+// contextNamed is the reverse of labelOf. It also accepts a name without the leading dot, or enclosed in colons.
 func contextNamed(label string) (context string, ok bool) {
 	label = strings.TrimPrefix(strings.TrimSuffix(strings.TrimPrefix(label, ":"), ":"), ".")
 	return contextOf(contextMark + label + ":"), !strings.Contains(label, ":")
@@ -71,8 +71,8 @@ type idSpace struct {
 	ids        map[string][]int // by Schema.form, in order; several if equal schemas were imported with different ids
 	maxID      int              // the highest id that was ever assigned
 	maxRetired int              // the highest id whose last version was deleted permanently; see highestID
-	versions   int              // in the subjects of the context, including deleted ones
-	key        []byte           // of the record that creates the context; nil if there is none
+	versions   int              // the number of versions in the context, including soft-deleted ones
+	key        []byte           // the key of the record that creates the context; nil if there is none
 }
 
 // retire records that any id up to and including the given one may have belonged to a schema that the State no longer
@@ -81,7 +81,8 @@ func (sp *idSpace) retire(id int) {
 	sp.maxRetired, sp.maxID = max(sp.maxRetired, id), max(sp.maxID, id)
 }
 
-// space returns the ids of a context for reading. It does not change the State.
+// space returns the idSpace of a context for reading. If there is none, it returns an empty one and does not change the
+// State.
 func (s *State) space(context string) *idSpace {
 	if sp := s.contexts[context]; sp != nil {
 		return sp
@@ -89,7 +90,7 @@ func (s *State) space(context string) *idSpace {
 	return new(idSpace)
 }
 
-// ownSpace returns the ids of a context for a change.
+// ownSpace returns the idSpace of a context for modification, and creates it if there is none.
 func (s *State) ownSpace(context string) *idSpace {
 	if s.contexts[context] == nil {
 		s.contexts[context] = &idSpace{schemas: map[int]*Schema{}, ids: map[string][]int{}}
@@ -188,8 +189,8 @@ func (s *State) readable(id int, subject string, searches bool, sees func(subjec
 	return slices.CompactFunc(found, func(a, b *Schema) bool { return a.form != "" && a.form == b.form })
 }
 
-// isSeen reports whether a caller sees a subject that has the schema, or had it. It tries a likely one first, because
-// thousands of subjects can share a schema.
+// isSeen reports whether the caller may see any subject that uses or has used the schema. It tries the subject given as the
+// first argument before the others, because thousands of subjects can share a schema.
 func (s *Schema) isSeen(likely string, sees func(subject string) bool) bool {
 	if s.subjects[likely] && sees(likely) {
 		return true

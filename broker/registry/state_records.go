@@ -34,7 +34,7 @@ type (
 		Deleted bool   `json:"deleted"`
 
 		References []Reference `json:"references,omitempty"`
-		SchemaType string      `json:"schemaType,omitempty"` // not for Avro
+		SchemaType string      `json:"schemaType,omitempty"` // omitted for Avro
 	}
 	deleteValue struct {
 		Subject string `json:"subject"`
@@ -143,7 +143,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 		}
 	}
 	sp.maxID = max(sp.maxID, v.ID)
-	delete(raw, "schema") // Schema.Text has it
+	delete(raw, "schema") // the text is kept in Schema.Text
 	size := entryBytes + nameBytes*len(schema.References)
 	for _, field := range raw {
 		size += len(field)

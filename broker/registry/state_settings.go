@@ -137,8 +137,8 @@ func (s *State) checkImportable(subject string) error {
 	return nil
 }
 
-// setMode returns the record that sets the mode of a subject or of a context. An empty mode removes it.
-// For hasTopic see checkRoom.
+// setMode returns the records that set the mode of a subject or of a context. An empty name removes the mode. If hasTopic is
+// true, the reserved memory may be used; see checkRoom.
 func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
 	m, ok := s.modes[subject]
 	if !ok {
@@ -165,7 +165,8 @@ func noSubjectMode(subject string) *Error {
 	return errorf(codeNoSubjectMode, "Subject '%s' does not have subject-level mode configured", subject)
 }
 
-// setLevel returns the record that sets the level of a subject or of a context. For hasTopic see checkRoom.
+// setLevel returns the records that set the compatibility level of a subject or of a context. If hasTopic is true, the
+// reserved memory may be used; see checkRoom.
 func (s *State) setLevel(subject string, level Level, hasTopic bool) ([]record, error) {
 	c, ok := s.configs[subject]
 	if ok && c.level == level {
@@ -190,7 +191,7 @@ func keyOf(keyType, subject string) subjectKey {
 	return subjectKey{keyType, &subject, 0}
 }
 
-// removeLevel returns the level that a subject or a context has had, and the record that removes it.
+// removeLevel returns the current compatibility level of a subject or a context, and the record that removes it.
 func (s *State) removeLevel(subject string) (Level, []record, error) {
 	if err := s.checkWritable(subject); err != nil {
 		return "", nil, err

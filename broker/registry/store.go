@@ -15,15 +15,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Log is the topic that stores the schemas, with a single partition. At most one goroutine at a time reads, and one
-// appends. An [Error] is final; after any other error another attempt may succeed.
+// Log is the topic that stores the schemas, with a single partition. At most one goroutine at a time reads, and one appends.
+// An error of type [Error] is permanent; after any other error a retry may succeed.
 type Log interface {
 	// End returns the topic's id, zero if the topic does not exist, and the offset up to which its records are
 	// replicated.
 	End(ctx context.Context) (topic protocol.UUID, end int64, err error)
-	// Read returns replicated batches, beginning with the one that contains an offset, and the offset up to which the
-	// answering broker knows them to be replicated. The last batch may be incomplete. There is none if compaction has
-	// removed the rest, or if the broker has just become the leader and does not know enough yet.
+	// Read returns replicated batches, starting with the one that contains the given offset, and the leader's high
+	// watermark. The last batch may be incomplete. Read returns no batches if compaction has removed all remaining records,
+	// or if the leader is new and its high watermark has not caught up yet.
 	Read(ctx context.Context, from int64) (batches []byte, end int64, err error)
 	// Append appends a batch as a producer does, and returns when it is replicated. It creates the topic if it does not
 	// exist.
@@ -43,7 +43,8 @@ const (
 	patience     = 10 * time.Second // time limit of one request, including all waiting
 	leaderChange = 3 * time.Second  // time allowed for a new leader to take over the partition
 	rereadPause  = 10 * time.Second // between two attempts to read a damaged topic
-	// minimum idle time before the topic is reread from the start, even if delete.retention.ms is shorter
+	// minReread is the minimum time for which the topic must have gone unread before it is reread from the start, even if
+	// delete.retention.ms is shorter. See Store.readOn.
 	minReread = 10 * time.Minute
 )
 
@@ -52,7 +53,7 @@ type Store struct {
 	log    Log
 	logger *slog.Logger
 
-	mu     sync.RWMutex // guards the field state; a writer must also hold the lock turn
+	mu     sync.RWMutex // guards the field state; a writer must also hold Store.turn
 	state  *State
 	loaded bool // the State has been up to date at least once; also guarded by mu
 
@@ -62,17 +63,18 @@ type Store struct {
 	turn    chan struct{} // guards the fields below, and calls of the other Log methods
 
 	begun   atomic.Int64              // number of catchUp calls started
-	glanced atomic.Pointer[time.Time] // see trustedFor
+	glanced atomic.Pointer[time.Time] // when RemoveKnown last checked for changes; see trustedFor
 
 	ended   int64 // sequence number of the last completed catchUp; calls cut short by their context do not count
 	outcome error // the result of that call
 	topic   protocol.UUID
 	// a State being rebuilt from the start of the topic, which replaces the field state once it has caught up; otherwise
 	// nil
-	loading  *State
-	next     int64     // offset of the next record to apply
-	fresh    time.Time // when the topic was last read to its end, or when a reread from the start began
-	behind   time.Time // since when the topic's end offset has been below the field next; zero if it is not
+	loading *State
+	next    int64     // offset of the next record to apply
+	fresh   time.Time // when the topic was last read to its end, or when a reread from the start began
+	// behind is when the topic's end offset was first seen below Store.next. It is zero if the end offset is not below.
+	behind   time.Time
 	damaged  time.Time // when a batch was found that cannot be read
 	producer protocol.Producer
 	written  []*write // the batches sent by the current change, which applyBatch watches for; entries may be nil
@@ -84,7 +86,7 @@ type Store struct {
 type write struct {
 	producer protocol.Producer
 	batch    []byte
-	content  []byte // of the records
+	content  []byte // the keys and values of the records; see appendContent
 	isIn     bool   // the topic contains this batch, or another broker's with the same content and sequence number
 }
 
@@ -123,7 +125,8 @@ func (s *Store) Refresh(ctx context.Context) error {
 	}
 }
 
-// attempt reads the topic to its end, or waits for another caller's attempt that begins after the call.
+// attempt reads the topic to its end. If another goroutine starts and finishes such a read while this call waits for the
+// lock, attempt returns that result instead of reading again.
 func (s *Store) attempt(ctx context.Context) error {
 	before := s.begun.Load()
 	if err := take(ctx, s.turn); err != nil {
@@ -239,8 +242,8 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// restart arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached. For
-// isLost see State.inheritIDs.
+// restart arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached.
+// isLost means that the topic has lost records; see State.inheritIDs.
 func (s *Store) restart(topic protocol.UUID, isLost bool) {
 	next := newState()
 	for _, earlier := range []*State{s.state, s.loading} {
@@ -385,11 +388,11 @@ type sent struct {
 	read          int64  // offset up to which the topic was read
 }
 
-// mostRefused is how many batches in a row may fail to be appended before Store.fence is used.
+// mostRefused is how many batches in a row may be refused before Store.fence starts a new producer epoch.
 const mostRefused = 3
 
-// begin reads the topic, calls decide with the newest State, and returns the batch to write. It reports that the change is
-// over if decide returns an error or nothing to write, or if the change is in the topic.
+// begin reads the topic, calls decide with the newest State, and returns the batch to write. The result over is true if no
+// further attempt is needed: decide returned an error or no records, or a batch sent earlier has appeared in the topic.
 func (s *Store) begin(ctx context.Context, decide func(*State) ([]record, error), sent *sent) (w *write, over bool, err error) {
 	if err := take(ctx, s.turn); err != nil {
 		return nil, false, err

@@ -23,11 +23,11 @@ const (
 	appendTimeoutMs = 5000
 )
 
-// Topic is the [Log] of a broker. It uses the partition's leader, which may be this broker.
+// Topic implements [Log] for a broker. It reads and writes through the partition's leader, which may be this broker.
 type Topic struct {
 	*request.Context
 	Peers       *peers.Peers
-	EnsureTopic func(ctx context.Context, name string) error // creates it if there is none
+	EnsureTopic func(ctx context.Context, name string) error // creates the topic if it does not exist
 
 	reads, appends connection
 }
@@ -50,7 +50,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	local, err := t.local()
 	if local != nil {
 		if !t.Replicas.Get(TopicName, 0).IsCaughtUp() {
-			return id, 0, protocol.ErrOffsetNotAvailable // a new leader, which has yet to learn what is replicated
+			return id, 0, protocol.ErrOffsetNotAvailable // this broker has just become leader; its high watermark may be stale
 		}
 		return topic.ID, local.HighWatermark(), nil
 	}

@@ -29,7 +29,8 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	return d.out.Bytes(), nil
 }
 
-// decoder limits the number of values as well as bytes, because an encoded value can be zero bytes long.
+// decoder converts Avro's binary encoding to JSON. It limits the number of values as well as bytes, because an encoded value
+// can be zero bytes long.
 type decoder struct {
 	rest     []byte
 	err      error // set by the methods long and take, which then return zero values

@@ -125,7 +125,7 @@ func (e *encoder) union(n *node, v *document.Value, depth int) error {
 			continue
 		}
 		if v.Kind == document.Text && (b.kind == kindFloat || b.kind == kindDouble) {
-			continue // "NaN" is a string here
+			continue // without a type name, "NaN" is taken as a string, not as a float
 		}
 		e.out = e.out[:start]
 		e.long(int64(i))

@@ -58,22 +58,22 @@ type node struct {
 	imported bool // it is defined in another schema
 
 	isError bool           // a record that was declared with the type "error"
-	fields  []field        // of a record
+	fields  []field        // set for a record
 	byName  map[string]int // index into fields, by field name
 
-	symbols       []string // of an enum
+	symbols       []string // set for an enum
 	symbolSet     map[string]bool
 	defaultSymbol *string
 
-	size int64 // of a fixed
+	size int64 // the length in bytes of a fixed type
 
-	items    *node   // of an array or map
-	branches []*node // of a union
+	items    *node   // the element type of an array or map
+	branches []*node // the alternatives of a union
 }
 
 type field struct {
 	name    string
-	owner   *node // the record
+	owner   *node // the record that contains the field
 	of      *node
 	doc     *string
 	initial *document.Value // the default; nil for none
@@ -120,7 +120,7 @@ func (n *node) fullName() name {
 	return n.name
 }
 
-// shown returns the name for a message.
+// shown returns the name, truncated for use in an error message.
 func (n name) shown() string { return name{document.Shown(n.space), document.Shown(n.local)}.String() }
 
 // maxDefaultChecks limits the work to check defaults. A default of a union is tried with each branch, whose records can
@@ -540,7 +540,7 @@ func (p *parser) fits(n *node, v *document.Value) (bool, error) {
 	if v.Kind != document.Object {
 		return false, nil
 	}
-	p.defaultChecks += len(n.fields) / 10 // fields that the value omits also take time, though less
+	p.defaultChecks += len(n.fields) / 10 // fields that the default omits cost time too, but less
 	for i := range n.fields {
 		f := &n.fields[i]
 		given := v.Get(f.name)

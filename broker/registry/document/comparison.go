@@ -23,7 +23,7 @@ type Comparison[T any] struct {
 	// compatible. This ends the recursion for a type that contains itself: such a type is compatible unless some other part
 	// of it is not.
 	known    map[[2]*T]bool
-	assumed  [][2]*T // the pairs that are compatible in known, in the order in which their comparison began
+	assumed  [][2]*T // the pairs that the map above marks compatible, in the order in which their comparison began
 	steps    int
 	trying   int // how many calls of Try are in progress
 	problems []string
@@ -80,7 +80,8 @@ func (c *Comparison[T]) Once(reader, writer *T, at *Place, compare func() bool) 
 	if compare() {
 		return true
 	}
-	// Forget the pairs found compatible since then: their results may rest on the assumption that this pair is compatible.
+	// The pair is incompatible. Forget the pairs that were found compatible during this call: their results may rest on the
+	// assumption that this pair is compatible.
 	for _, p := range c.assumed[began:] {
 		delete(c.known, p)
 	}
@@ -114,7 +115,7 @@ func (c *Comparison[T]) Fail(at *Place, format string, args ...any) bool {
 	return false
 }
 
-// Result returns the problems.
+// Result returns the recorded problems, or ErrTooComplex if the comparison took too many steps.
 func (c *Comparison[T]) Result() ([]string, error) {
 	if c.steps > maxSteps {
 		return nil, ErrTooComplex

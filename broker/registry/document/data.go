@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// Bounds of a key or a value of a record, as JSON and in the format of its schema. MaxDepth bounds it too.
+// Size limits for a record's key or value, both as JSON and in the format of its schema. MaxDepth applies too.
 const (
 	MaxDataBytes  = 8 << 20
 	MaxDataValues = 100_000
 )
 
-// ErrDataTooLarge means that a key or a value exceeds a bound, or takes too many steps to check. It may be valid.
+// ErrDataTooLarge means that a key or a value exceeds a limit, or takes too many steps to check. The data may still be
+// valid.
 var ErrDataTooLarge = fmt.Errorf("the data is too large or too complex: at most %d bytes and %d values are converted", MaxDataBytes, MaxDataValues)
 
 // Mismatch says where data does not fit its schema, and why. Its message is formatted lazily, because most mismatches only
@@ -34,7 +35,7 @@ func In(field string, err error) error {
 	return err
 }
 
-// Error returns the place and the reason.
+// Error returns the reason for the mismatch and the path to the value.
 func (m *Mismatch) Error() string {
 	path, args := slices.Clone(m.path), slices.Clone(m.args)
 	slices.Reverse(path)

@@ -129,7 +129,7 @@ func (r *reader) container(kind Kind, end byte, depth int) (Value, error) {
 			return v, err
 		}
 		if len(r.items) == cap(r.items) {
-			r.items = slices.Grow(r.items, len(r.items)) // append would copy a long list more often
+			r.items = slices.Grow(r.items, len(r.items)) // double the capacity; append grows long slices more slowly
 		}
 		r.items = append(r.items, item)
 	}

@@ -26,7 +26,8 @@ type comparison struct {
 // because a schema can refer to itself.
 const maxParts = 50
 
-// stepsPerPair makes a pair of schemas count more than a pair of names, because it has many conditions.
+// stepsPerPair is the cost of comparing two schemas. It is higher than that of comparing two names, because a schema has
+// many conditions.
 const stepsPerPair = 8
 
 // anything is a schema that accepts every value. It replaces nil where a non-nil node is needed.
@@ -98,7 +99,8 @@ func (c *comparison) throughParts(writer *node, isMet func(part *node) bool) boo
 	return false
 }
 
-// condition reports whether the writer's values meet one kind of the reader's own conditions.
+// condition checks one group of keywords, such as the numeric bounds. It reports whether every value that the writer accepts
+// satisfies the reader's keywords of that group.
 type condition func(c *comparison, reader, writer *node, at *document.Place) bool
 
 // meets reports whether the writer's values meet the reader's own conditions, ignoring the reader's combined schemas. For

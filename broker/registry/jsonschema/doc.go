@@ -1,6 +1,6 @@
 // Package jsonschema reads JSON Schemas and compares them, as a schema registry needs it. A [Validator] checks data.
 //
 // It knows the drafts 4 to 2020-12. [Schema.Reads] reports why documents that are valid by one schema may be invalid by
-// another one. Schemas come from clients, so the work to read and compare them is limited. No schema is ever loaded from
-// an address. A Schema is immutable, and any number of goroutines may use it.
+// another one. Schemas come from clients, so the work to read and compare them is limited. No schema is ever downloaded from
+// a URL. A Schema is immutable, and any number of goroutines may use it.
 package jsonschema

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// keywords reads the keywords of one schema. The first error stays in err.
+// keywords reads the keywords of one schema. It keeps the first error in the field err.
 type keywords struct {
 	p   *parser
 	l   location
@@ -129,7 +129,7 @@ func (k *keywords) schemasByName(keyword string) map[string]*node {
 	return all
 }
 
-// readValues reads the conditions for a value as a whole, for numbers and for texts.
+// readValues reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
 func (k *keywords) readValues(n *node) {
 	if v := k.get("type", "a type or a list of types", document.Text, document.Array); v != nil {
 		names := []string{v.Text}
@@ -216,7 +216,7 @@ func (k *keywords) bound(inclusive, exclusive string) (with, without *float64) {
 	return with, k.number(exclusive)
 }
 
-// readStructure reads the conditions for arrays and objects, and those that are schemas.
+// readStructure reads the keywords for arrays and objects, and those that combine schemas, such as allOf.
 func (k *keywords) readStructure(n *node) {
 	n.all = append(n.all, k.schemas("allOf")...)
 	n.any, n.one, n.not = k.schemas("anyOf"), k.schemas("oneOf"), k.schema("not")
@@ -232,7 +232,8 @@ func (k *keywords) readStructure(n *node) {
 	}
 
 	n.maxProperties, n.minProperties = k.number("maxProperties"), k.number("minProperties")
-	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean { // a boolean in draft 3, which is still in use
+	// In draft 3, which is still in use, "required" is a boolean. That form is ignored.
+	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean {
 		n.required = k.texts("required")
 	}
 	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")

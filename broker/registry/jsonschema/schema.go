@@ -39,11 +39,11 @@ var typesByName = map[string]types{"null": typeNull, "boolean": typeBoolean, "in
 // node is one schema: a set of conditions that a value has to meet. A missing condition is nil, and a nil *node accepts
 // every value.
 type node struct {
-	never      bool // the schema false
+	never      bool // the schema is the literal false, which accepts no value
 	hasDefault bool
 
 	types     types           // never empty
-	enum      map[string]bool // values as sorted JSON, of enum or const
+	enum      map[string]bool // the values that enum or const allows, as JSON with sorted keys
 	enumTypes types           // the types of the values in enum
 
 	all      []*node // allOf and $ref
@@ -64,11 +64,13 @@ type node struct {
 	properties                   map[string]*node
 	patterns                     map[string]*node // patternProperties
 	propertyNames, patternNames  []string         // the sorted keys of properties and of patterns
-	additional                   *node            // of all other properties
+	additional                   *node            // additionalProperties
 	names                        *node
 
 	others map[string]*document.Value // conditions that are only compared by their text
-	more   *conditions                // the keywords in others, parsed for a Validator; nil if there are none, and in a Schema
+	// more holds the keywords of the map above, parsed for a Validator. It is nil if there are none, and always nil in a
+	// Schema.
+	more *conditions
 }
 
 // otherKeywords are the keywords that are stored in node.others.
@@ -89,17 +91,17 @@ const maxValueBytes = 4 * document.MaxTextBytes
 // parser reads one schema with its imports.
 type parser struct {
 	nodes     map[*document.Value]*node
-	byID      map[string]location // by address without fragment
+	byID      map[string]location // by URI without its fragment
 	anchors   map[anchor]location
 	imports   map[string]location // by name
 	siblings  bool                // keywords next to $ref apply too, as they do since draft 2019-09
 	idKeyword string
 	forData   bool // the schema is read for a Validator
 
-	valueBytes int // of all values of enum and const; see maxValueBytes
+	valueBytes int // total size of all enum and const values; see maxValueBytes
 }
 
-// location is a part of a document, and the address that references in it are relative to.
+// location is a part of a document, together with the base URI against which its references are resolved.
 type location struct {
 	v    *document.Value
 	base *base
@@ -107,7 +109,7 @@ type location struct {
 
 type base struct {
 	url     *url.URL
-	address string // the same without a fragment
+	address string // the URL as a string, without its fragment
 }
 
 func baseOf(u *url.URL) *base {
@@ -165,7 +167,7 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 	return &Schema{v, n}, nil
 }
 
-// enter returns the location of a schema, whose $id may change the address.
+// enter returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
 func (p *parser) enter(v *document.Value, around *base) (location, error) {
 	id := v.Get(p.idKeyword)
 	if id == nil || id.Kind != document.Text || strings.HasPrefix(id.Text, "#") {

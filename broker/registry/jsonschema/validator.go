@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
 )
 
-// Bounds of one validation. Alternatives can make the work grow exponentially, and third-party validators cannot be
-// interrupted.
+// Limits on the work of one validation. Alternatives (anyOf, oneOf) can make the work grow exponentially. Third-party
+// validators cannot be interrupted, so this package has its own, which counts its steps.
 const (
 	// valueSteps is the cost of checking one value against one schema. A step is about the work of one pattern state on one
 	// character.
@@ -98,7 +98,8 @@ func (c *Validator) Validate(v *document.Value) error {
 	return err
 }
 
-// spend counts work. It reports false if the validation is over.
+// spend charges steps to the work budget. It reports false if the validation must stop, because the budget is used up or a
+// fatal error occurred.
 func (c *Validator) spend(steps int) bool {
 	if c.steps -= steps; c.steps < 0 && c.fatal == nil {
 		c.fatal = document.ErrDataTooLarge
@@ -220,7 +221,7 @@ func (n *node) checkNumber(text string) error {
 	case n.minimum != nil && number < *n.minimum, n.above != nil && number <= *n.above:
 		return violates("minimum")
 	case n.multipleOf != nil:
-		// 19.99 / 0.01 is not quite 1999 in binary.
+		// Allow for rounding: in floating point, 19.99 / 0.01 is not exactly 1999.
 		if times := number / *n.multipleOf; !(math.Abs(times-math.Round(times)) <= 1e-15*math.Abs(times)) {
 			return violates("multipleOf")
 		}

@@ -121,7 +121,8 @@ func (s *Schema) named(message string) (protoreflect.MessageDescriptor, error) {
 	return nil, fmt.Errorf("the schema has no message %.200q", message)
 }
 
-// messageSteps is how many values a message counts as. The library allocates a few hundred bytes even for an empty message.
+// messageSteps is the cost of one message, counted against document.MaxDataValues. The Protobuf library allocates a few
+// hundred bytes even for an empty message.
 const messageSteps = 4
 
 // isSmall reports whether a JSON value is small enough to pass to the library. The library parses the content of a
@@ -146,7 +147,7 @@ func isSmall(v *document.Value, depth, times int, steps *int) bool {
 type walk struct {
 	types           linker.Resolver
 	steps           int
-	bytes, maxBytes int // of names and texts in the JSON
+	bytes, maxBytes int // the size of the names and strings in the JSON so far, and its limit
 }
 
 func (w *walk) spend(steps, bytes int) error {
@@ -170,7 +171,7 @@ func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int
 	if err := w.spend(messageSteps+fields.Len()/2, names); err != nil {
 		return err
 	}
-	var typeURL, packed []byte // of an Any
+	var typeURL, packed []byte // fields 1 and 2, in case the message is a google.protobuf.Any
 	var seen map[protowire.Number]bool
 	for len(data) > 0 {
 		number, wire, tagSize := protowire.ConsumeTag(data)

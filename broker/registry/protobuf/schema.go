@@ -33,8 +33,8 @@ const fileName = "(schema)"
 // compileTime is the time limit for linking a schema. The other limits keep the actual time far shorter.
 const compileTime = 5 * time.Second
 
-// Parse reads a schema. The names of the imports are the paths by which files import them. The files that come with
-// Protocol Buffers (google/protobuf/…) are always there.
+// Parse reads a schema. The name of each import is the path that import statements use for it. The standard files
+// (google/protobuf/…) can always be imported.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
 	files := map[string]protocompile.SearchResult{}
 	var b budget

@@ -18,7 +18,8 @@ import (
 // MaxBytes bounds a key or a value, as JSON and in the format of its schema.
 const MaxBytes = document.MaxDataBytes
 
-// ErrTooLarge means that a key or a value is too large, too deep or too complex to be converted. It may be valid.
+// ErrTooLarge means that a key or a value is too large, too deep or too complex to be converted. The data may still be
+// valid.
 var ErrTooLarge = document.ErrDataTooLarge
 
 // headerBytes is the size of the header: the magic byte 0 and the four-byte schema id.

@@ -89,9 +89,9 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 	return k.codec, k.err
 }
 
-// InContextOf returns a ctx whose requests to a registry are for the context of a subject, such as .dev for :.dev:orders-value.
-// The subject is written as in a request: without a context it is in that of ctx.
-// Each context has its own ids and subjects. The ids of one Schemas must all be of one context.
+// InContextOf returns a copy of ctx that directs registry requests to the registry context that the subject names, such as
+// .dev for :.dev:orders-value. If the subject names none, ctx is returned unchanged. Each registry context has its own ids
+// and subjects, so one [Schemas] must be used with only one of them.
 func InContextOf(ctx context.Context, subject string) context.Context {
 	rest, ok := strings.CutPrefix(subject, ":.")
 	if !ok {
@@ -99,7 +99,9 @@ func InContextOf(ctx context.Context, subject string) context.Context {
 	}
 	label, _, _ := strings.Cut(rest, ":")
 	if label == "" {
-		return sr.InContext(ctx, ":.:") // for "." the client sends no context, and that of the registry's address would apply
+		// Name the default context explicitly. For "." the client would send no context, and one in the registry's URL would
+		// apply.
+		return sr.InContext(ctx, ":.:")
 	}
 	return sr.InContext(ctx, "."+label)
 }
