@@ -37,15 +37,15 @@ func identityOf(who *request.Caller) identity {
 type clients struct {
 	mu     sync.Mutex
 	of     map[identity]*client
-	places places.Places[netip.Addr] // by auth.NetworkOf
+	places places.Places[netip.Addr] // counts the clients per IP network (auth.NetworkOf)
 	closed bool
 }
 
 // client is the Kafka client of a caller.
 type client struct {
 	*kgo.Client
-	users int       // requests that use it
-	used  time.Time // when the last one ended
+	users int       // the number of requests that are using the client
+	used  time.Time // when the last request finished with it
 }
 
 func (c *clients) init() {

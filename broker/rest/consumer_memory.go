@@ -22,16 +22,16 @@ const (
 // memory counts the bytes of records that all instances hold.
 type memory struct {
 	mu     sync.Mutex                // guards the accounts too
-	shared places.Places[netip.Addr] // by auth.NetworkOf
+	shared places.Places[netip.Addr] // bytes in use per IP network (auth.NetworkOf)
 }
 
 // account tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
 // the records of its last fetch, and the instance holds those of its last poll. A record keeps its whole batch and the
 // fetch response alive, so their full size is counted.
 //
-// If there is no room for a compressed batch, it is left for a later fetch. That is not possible for other batches, and
-// dropping records that the client has already read could skip them. In that case the instance is closed instead, and its
-// group resumes at the committed offsets.
+// If there is no memory to decompress a batch, it is left for a later fetch. Uncompressed batches cannot be refused in this
+// way, and if records that the client has already read were dropped, the consumer could skip them. So if those exceed the
+// limit, the instance is closed, and its group resumes at the committed offsets.
 type account struct {
 	all     *memory
 	network netip.Addr
@@ -45,11 +45,11 @@ type account struct {
 	isOver  bool
 	closed  bool
 
-	decompressed atomic.Int64 // bytes of the last fetch
+	decompressed atomic.Int64 // bytes decompressed in the last fetch
 
 	// Used only by the goroutine that reads the batches of the fetch.
-	isPaid  bool         // Decompress has counted the records of the batch
-	records []kgo.Record // of the batch
+	isPaid  bool         // Decompress has already charged for the current batch's records
+	records []kgo.Record // the records of the current batch
 }
 
 // take counts n more bytes of the fetch if there is room for them. A negative n gives bytes back.
@@ -64,7 +64,8 @@ func (a *account) take(n int) bool {
 	return true
 }
 
-// keep counts n more bytes of the fetch that cannot be refused. It ends the instance if there is no room for them.
+// keep charges n more bytes to the current fetch. Unlike take it cannot refuse, because the Kafka client allocates them
+// regardless. If there is no room for them, it closes the instance.
 func (a *account) keep(n int) {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
@@ -90,7 +91,8 @@ func (a *account) settleLocked() {
 	a.charged = due
 }
 
-// hold notes that the instance has polled records. The next fetch may have arrived since the poll.
+// hold charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next
+// fetch may have arrived since the poll.
 func (a *account) hold() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()

@@ -93,7 +93,7 @@ func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) 
 // setOffsets makes the client continue at the given offsets. The library's SetOffsets skips, without an error, partitions
 // in which the client has no position yet.
 func (i *instance) setOffsets(to kadm.Offsets) error {
-	inGroup := i.client.CommittedOffsets() // has all partitions with a position
+	inGroup := i.client.CommittedOffsets() // lists every partition in which the client has a position
 	for _, o := range to.Sorted() {
 		if _, ok := inGroup[o.Topic][o.Partition]; !ok && !slices.Contains(i.assigned, topicPartition{o.Topic, o.Partition}) {
 			return errorf(http.StatusConflict, "The instance has no position in %.300s-%d: read from it first, or use an assignment", o.Topic, o.Partition)

@@ -39,7 +39,7 @@ const (
 type consumers struct {
 	mu     sync.Mutex
 	of     map[instanceKey]*instance
-	places places.Places[netip.Addr] // by auth.NetworkOf
+	places places.Places[netip.Addr] // counts the instances per IP network (auth.NetworkOf)
 	closed bool
 
 	memory memory
@@ -52,7 +52,7 @@ type instanceKey struct {
 	group, name string
 }
 
-// instance is a consumer of a group that reads by HTTP. It belongs to the principal that has made it.
+// instance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
 type instance struct {
 	instanceKey
 	owner      identity
@@ -64,9 +64,9 @@ type instance struct {
 
 	mu       sync.Mutex  // held during a request
 	client   *kgo.Client // nil without a subscription or an assignment
-	account  *account    // of client
+	account  *account    // tracks the Kafka client's memory
 	host     netip.Addr  // the address whose ACLs apply to the Kafka client
-	topics   []string    // subscribed
+	topics   []string    // the subscribed topics
 	pattern  string      // the subscribed topic pattern
 	assigned []topicPartition
 	pending  []*kgo.Record // fetched, and not returned yet
@@ -139,7 +139,8 @@ func (c *call) createConsumer() (any, error) {
 	return map[string]string{"instance_id": i.name, "base_uri": c.ownURL("/consumers/" + i.group + "/instances/" + i.name)}, nil
 }
 
-// ownURL returns a URL of this very broker. The Host header may name a load balancer, which would send the next request to another broker.
+// ownURL returns a URL that points to this broker. It avoids the Host header, which may name a load balancer that would send
+// the next request to another broker.
 func (c *call) ownURL(path string) string {
 	scheme := "http://"
 	if c.TLS != nil {
@@ -169,7 +170,7 @@ func (c *consumers) add(i *instance) error {
 	return nil
 }
 
-// remove ends an instance. It waits for the request that uses it.
+// remove closes an instance. If a request is using the instance, remove waits for it to finish.
 func (c *consumers) remove(i *instance) {
 	c.mu.Lock()
 	there := c.of[i.instanceKey] == i
@@ -218,7 +219,7 @@ func (i *instance) stop() {
 	i.client, i.topics, i.pattern, i.assigned, i.pending, i.consumed = nil, nil, "", nil, nil, nil
 }
 
-// with calls f with the instance that the path names, while nothing else uses it.
+// with calls f with the consumer instance that the request path names, while holding the instance's lock.
 func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) {
 	all := &c.h.consumers
 	all.mu.Lock()

@@ -24,9 +24,11 @@ import (
 const (
 	// patience is the time limit for the brokers to serve one HTTP request.
 	patience = 25 * time.Second
-	// maxBodyBytes bounds a request. The server bounds how many requests a network has at a time.
+	// maxBodyBytes limits the size of a request body. The HTTP server separately limits how many requests one client network
+	// may have in progress.
 	maxBodyBytes = 8 << 20
-	// maxListBytes limits the body of a request without records. Its lists take far more memory when decoded than as text.
+	// maxListBytes limits the body of a request that carries no records. The limit is lower because the lists in such a
+	// body, for example of partitions, take far more memory when decoded than as text.
 	maxListBytes = 1 << 20
 )
 
@@ -52,7 +54,7 @@ type Handler struct {
 	mux        http.ServeMux
 	clients    clients
 	consumers  consumers
-	converting *auth.Turns // see maxConverting
+	converting *auth.Turns // limits concurrent conversions with schemas; see maxConverting
 }
 
 // call is one request.
@@ -107,7 +109,7 @@ func NewHandler(opts Options) *Handler {
 	return h
 }
 
-// Serves reports whether a path belongs to this API. The schema registry has the others.
+// Serves reports whether a path belongs to this API. All other paths belong to the schema registry.
 func Serves(path string) bool {
 	first, _, _ := strings.Cut(strings.TrimLeft(path, "/"), "/")
 	return first == "topics" || first == "brokers" || first == "consumers" || first == "v3"
@@ -253,7 +255,7 @@ func (c *call) decode(into any) error {
 	return nil
 }
 
-// bodyError returns the answer to a body that cannot be read; nil for nil.
+// bodyError converts an error from reading the request body to the error for the client. It returns nil if err is nil.
 func bodyError(err error) error {
 	if _, isOwn := errors.AsType[*Error](err); err == nil || isOwn {
 		return err

@@ -114,7 +114,7 @@ func (c *call) produce() (any, error) {
 	}{keys.schemaID(), values.schemaID(), results}, nil
 }
 
-// newTopicWait is how long this broker may take to learn of a topic that was created by way of another one.
+// newTopicWait is how long this broker may take to learn of a topic that was just created through another broker.
 const newTopicWait = 500 * time.Millisecond
 
 // awaitTopic waits up to newTopicWait for the topic in the URL to appear in this broker's metadata, and reports whether it
@@ -137,7 +137,7 @@ func (c *call) awaitTopic() bool {
 	return true
 }
 
-// part converts the keys or the values of a request of v2.
+// part converts either the keys or the values of a v2 request from JSON to bytes.
 type part struct {
 	format  format
 	schemas *schemas     // nil for a format without schemas
@@ -145,7 +145,8 @@ type part struct {
 	missing error        // the error for a non-null key or value if the request names no schema
 }
 
-// partsOf gets the schemas of a request. It registers those that are given as texts.
+// partsOf returns the converters for the keys and the values of a request. If the request contains the text of a schema,
+// partsOf registers that schema.
 func (c *call) partsOf(req *produceRequest, f format) (keys, values part, err error) {
 	if !f.hasSchemas() {
 		return part{format: f}, part{format: f}, nil
@@ -195,7 +196,7 @@ func parsePartition(text string) (int32, error) {
 	return int32(n), nil
 }
 
-// recordV3 is a record of a request of v3, which is a stream of them.
+// recordV3 is one record of a v3 produce request. The body of such a request is a stream of these JSON objects.
 type recordV3 struct {
 	Partition *int32     `json:"partition_id"`
 	Headers   headersV3  `json:"headers"`

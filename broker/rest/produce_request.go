@@ -29,14 +29,14 @@ type recordToWrite struct {
 	timestamp  *int64
 }
 
-// requestReader reads a body in one pass, and copies no keys and values. Package encoding/json would go through each of
-// them three times, which took most of the time of a request.
+// requestReader parses a request body in one pass, without copying keys and values. Package encoding/json would scan each of
+// them three times, which would dominate the cost of a request.
 type requestReader struct {
 	*jsontext.Decoder
 	body []byte
 }
 
-// bodies are buffers for the bodies of requests, of up to maxKeptBodyBytes.
+// bodies is a pool of buffers for request bodies. Buffers larger than maxKeptBodyBytes are not returned to it.
 var bodies = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 const maxKeptBodyBytes = 1 << 20
@@ -47,7 +47,8 @@ func releaseBody(body *bytes.Buffer) {
 	}
 }
 
-// readProduceRequest reads the body of a request of v2 into an empty buffer, to which the keys and values then point.
+// readProduceRequest reads the body of a v2 request into the given empty buffer. The keys and values of the result point
+// into that buffer.
 func (c *call) readProduceRequest(body *bytes.Buffer) (req produceRequest, err error) {
 	if _, err := body.ReadFrom(http.MaxBytesReader(c.w, c.Body, maxBodyBytes)); err != nil || body.Len() == 0 {
 		return req, bodyError(err)
@@ -85,7 +86,7 @@ func (r requestReader) expect(kind jsontext.Kind) error {
 	return err
 }
 
-// object calls member for each name of an object. member reads the value.
+// object reads a JSON object. For each name in it, object calls the function member, which must consume the value.
 func (r requestReader) object(member func(name string) error) error {
 	if err := r.expect('{'); err != nil {
 		return err
@@ -102,7 +103,7 @@ func (r requestReader) object(member func(name string) error) error {
 	return r.expect('}')
 }
 
-// value returns the next value as a part of the body.
+// value returns the next JSON value as a subslice of r.body, without copying it.
 func (r requestReader) value() (json.RawMessage, error) {
 	v, err := r.ReadValue()
 	if err != nil {

@@ -19,7 +19,8 @@ const (
 	maxConverting = 4
 	maxWaiting    = 64 // per address; higher than the number of requests that one address can have in progress
 
-	// maxConvertedBytes bounds the keys and values of one request after their conversion: defaults can make them longer.
+	// maxConvertedBytes limits the total size of one request's keys and values after they are encoded with their schemas.
+	// They can be larger than the request, because default values are filled in.
 	maxConvertedBytes = 2 * maxBodyBytes
 	// maxChoices limits the number of schemas that one request caches.
 	maxChoices = 4
@@ -39,13 +40,13 @@ type schemaChoice struct {
 	format format // "" for any
 }
 
-// schemas is what one request uses of the schema registry, with the rights of its caller.
+// schemas gives one request access to the schema registry, with the rights of its caller, and caches the results.
 type schemas struct {
 	c         *call
 	registry  *sr.Client
 	codecs    *serde.Schemas
 	chosen    map[schemaChoice]chosen
-	converted int // bytes
+	converted int // total bytes encoded so far; see maxConvertedBytes
 }
 
 type chosen struct {
@@ -79,7 +80,7 @@ func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
 	ctx, id := s.c.Context(), choice.ID
 	kind, hasType := schemaTypes[choice.format]
 	switch {
-	case strings.HasPrefix(choice.Subject, ":."): // consumers would read its ids as those of the default context
+	case strings.HasPrefix(choice.Subject, ":."): // consumers would look up the id in the default context
 		return nil, errorf(codeUnprocessable, "A subject of this API cannot name a context")
 	case id != 0:
 	case choice.Text != "" && !hasType:
@@ -148,7 +149,8 @@ func (s *schemas) encode(codec *serde.Codec, text json.RawMessage) ([]byte, erro
 	return data, err
 }
 
-// decode is the reverse of encode, for a format with schemas. A consumer reads the schema that the data names, of whatever type.
+// decode is the reverse of encode, for a format with schemas. It uses the schema whose id is in the data, even if that
+// schema's type differs from the consumer's format.
 func (s *schemas) decode(data []byte) (json.RawMessage, error) {
 	id, ok := serde.ID(data)
 	if !ok {
