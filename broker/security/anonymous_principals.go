@@ -78,7 +78,7 @@ func readPrincipal(text string) (auth.Principal, error) {
 	return auth.Principal{Type: kind, Name: name}, nil
 }
 
-// find returns the principal of an address, which has no zone.
+// find returns the principal for an address, using the longest matching prefix. The address must not have an IPv6 zone.
 func (m addressPrincipals) find(ip netip.Addr) (auth.Principal, bool) {
 	for i := range m {
 		if m[i].prefix.Contains(ip) {

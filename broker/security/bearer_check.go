@@ -30,7 +30,8 @@ func (l *Listener) Bearer() *Bearer {
 	return nil
 }
 
-// Check returns the user of a token, and when the token expires. It does not block. The error is for the log.
+// Check validates a token and returns its user and expiry time. It does not block. The error is meant for the log, not for
+// the client.
 func (b *Bearer) Check(peer auth.Peer, token string) (*auth.Identity, error) {
 	message := []byte("n,,\x01auth=Bearer " + token + "\x01\x01")
 	if len(message) > b.mechanism.MaxTokenBytes() || strings.Contains(token, "\x01") {

@@ -85,8 +85,8 @@ func (l *Listener) check(current, next *config.Config) error {
 }
 
 // enabledOn returns the listener's own setting of sasl.enabled.mechanisms. As on Apache Kafka, it cannot be altered
-// while the listener is open. The key without the listener's name can be altered, but takes effect only for listeners
-// that are opened later.
+// while the listener is open. The broker-wide key, without the listener prefix, can be altered, but takes effect only for
+// listeners that are opened later.
 func enabledOn(c *config.Config, listener string) string {
 	v, _ := c.Value("listener.name." + strings.ToLower(listener) + ".sasl.enabled.mechanisms")
 	return v

@@ -15,10 +15,10 @@ type ListenerCheck struct {
 	TLS    *tlsconf.Server // nil without TLS
 	TLSErr error
 
-	// AnonymousErr concerns the principals of clients that do not authenticate.
+	// AnonymousErr is the error, if any, in the settings that assign principals to clients that do not authenticate.
 	AnonymousErr error
 
-	Mechanisms []MechanismCheck // of SASL, as sasl.enabled.mechanisms has them
+	Mechanisms []MechanismCheck // one entry for each mechanism in sasl.enabled.mechanisms
 	SASLErr    error            // an error that affects all mechanisms
 }
 
@@ -26,7 +26,7 @@ type ListenerCheck struct {
 type MechanismCheck struct {
 	Name    string
 	Err     error
-	Skipped bool // valid as far as can be checked without contacting other machines
+	Skipped bool // the checks that contact other machines were skipped; the others passed
 }
 
 // CheckListener reads the stores, keytabs and users that a listener's settings name. Unless offline is set, it also logs in

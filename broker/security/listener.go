@@ -20,8 +20,8 @@ type Listener struct {
 	// Constant after Manager.Listen.
 	manager *Manager
 	config  config.Listener
-	gate    *auth.GateOptions // of a SASL listener, else nil
-	files   *tlsconf.Server   // of a TLS listener, else nil
+	gate    *auth.GateOptions // the SASL settings; nil on a listener without SASL
+	files   *tlsconf.Server   // the key store and trust store; nil on a listener without TLS
 	tls     *tls.Config       // always uses the current contents of the TLS files
 	mapper  *tlsconf.Mapper   // maps certificates to principals, on a TLS listener without SASL
 
@@ -81,8 +81,8 @@ func (l *Listener) CertificatePrincipal(state tls.ConnectionState) (auth.Princip
 	return l.mapper.Principal(state)
 }
 
-// AnonymousPrincipal returns the principal of a client that has not authenticated. byAddress reports whether the
-// client's address has decided it.
+// AnonymousPrincipal returns the principal of a client that has not authenticated. byAddress reports whether the principal
+// was chosen by the client's address (barnabas.address.principals).
 func (l *Listener) AnonymousPrincipal(address netip.Addr) (p auth.Principal, byAddress bool) {
 	if p, ok := l.anonymous.addresses.find(address); ok {
 		return p, true
@@ -126,7 +126,8 @@ func tlsOptions(c *config.Config, l config.Listener) tlsconf.Options {
 	o.ClientAuth = text("ssl.client.auth")
 	o.AllowDNChanges = c.ListenerSwitch(l.Name, "ssl.allow.dn.changes")
 	o.AllowSANChanges = c.ListenerSwitch(l.Name, "ssl.allow.san.changes")
-	// As on Apache Kafka, a SASL listener asks for client certificates only if its own key says so.
+	// As on Apache Kafka, a SASL listener asks for client certificates only if ssl.client.auth is set with the listener's
+	// prefix.
 	if l.Protocol.SASL() && !c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth") {
 		o.ClientAuth = "none"
 	}

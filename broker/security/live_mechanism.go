@@ -17,8 +17,8 @@ type liveMechanism struct {
 	listener, name string
 
 	current atomic.Pointer[auth.Mechanism]
-	// plain holds the login options if the mechanism is PLAIN. It is updated after the field current; see
-	// Passwords.Unchanged.
+	// plain holds the login options, which include the passwords, if the mechanism is PLAIN. It is updated after the field
+	// current, so that Passwords.Unchanged cannot note the new password while Check still accepts the old one.
 	plain atomic.Pointer[map[string]string]
 
 	// Used at start, and afterwards only by the goroutine that applies metadata changes.

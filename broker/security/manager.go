@@ -28,12 +28,13 @@ type Store interface {
 // Options of a Manager. Config, Store and Logger are required.
 type Options struct {
 	NodeID int32
-	Config *config.Config // in force at start
+	Config *config.Config // the configuration at startup
 	Store  Store
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
-	// ScramPepper is the secret from which salts for unknown SCRAM users are derived, unless there is a
-	// delegation.token.secret.key. If it is empty, New makes a random one.
+	// ScramPepper helps to hide which SCRAM users exist. For an unknown user the broker sends a fake salt, which it derives
+	// from delegation.token.secret.key or, if that is not set, from ScramPepper. If ScramPepper is empty, New generates a
+	// random one.
 	ScramPepper auth.Secret
 	// APIVersionsMax is the highest version of ApiVersions that is served before authentication.
 	APIVersionsMax int16
@@ -46,15 +47,15 @@ type Manager struct {
 	logger      *slog.Logger
 	tokens      *Tokens
 	scramPepper auth.Secret
-	// kerberosReplays is shared by all listeners: an authenticator that one listener has accepted is refused by the
-	// others.
+	// kerberosReplays is the Kerberos replay cache. All listeners share it, so an authenticator that one listener has
+	// accepted cannot be replayed on another.
 	kerberosReplays *kerberos.Replays
 	hashing         *auth.Turns // limits concurrent password hashing, across all listeners
 
-	config          atomic.Pointer[config.Config] // in force
+	config          atomic.Pointer[config.Config] // the current configuration
 	scramIterations scramIterations
 
-	// Complete before Start.
+	// These fields are filled by Listen, and do not change after Start.
 	listeners []*Listener
 	warned    map[string]bool // warnings about TLS files that were logged already, because several listeners may share a file
 

@@ -16,7 +16,8 @@ const (
 	bearerLoginModule = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 )
 
-// bearerHandlers are the Apache classes that check signed access tokens. OAUTHBEARER always does that here.
+// bearerHandlers are Apache Kafka's Java classes that validate signed access tokens. Barnabas has that validation built in,
+// so it accepts these names in sasl.server.callback.handler.class.
 var bearerHandlers = map[string]bool{
 	"org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler":         true,
 	"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler": true,

@@ -30,7 +30,7 @@ func (m *Manager) bearer(c *config.Config, listener, class string, file config.J
 		return v
 	}
 	number := func(key string, unit time.Duration) time.Duration {
-		n, _ := strconv.ParseInt(text(key), 10, 64) // the configuration has checked it
+		n, _ := strconv.ParseInt(text(key), 10, 64) // already validated by package config
 		return time.Duration(n) * unit
 	}
 	url := text("jwks.endpoint.url")

@@ -38,9 +38,9 @@ func (l *Listener) Passwords() *Passwords {
 
 var errTooManyLogins = errors.New("too many pending logins from this address")
 
-// Check returns the user that the name and the password belong to. If no mechanism accepts them, err has the reason of
-// each one, for the log. If temporary is true, a mechanism could not check the password at the moment,
-// and a retry may succeed.
+// Check verifies a user name and password, and returns the user's identity. If no mechanism accepts them, err joins the
+// reasons of all mechanisms, for the log. If temporary is true, a mechanism could not check the password at the moment, and
+// a retry may succeed.
 func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (who *auth.Identity, temporary bool, err error) {
 	var reasons []error
 	for _, m := range p.mechanisms {

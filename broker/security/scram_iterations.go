@@ -10,7 +10,7 @@ import (
 // name an unknown user, so that they cannot distinguish unknown users from most existing ones. A user with a different count
 // can still be distinguished from an unknown one.
 type scramIterations struct {
-	changed atomic.Int64 // version of the image in which a credential changed last
+	changed atomic.Int64 // version of the last metadata image that changed a credential
 	counted atomic.Pointer[countedIterations]
 }
 

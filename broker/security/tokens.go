@@ -39,9 +39,9 @@ func newTokens(c *config.Config) *Tokens {
 	return t
 }
 
-// scramPepper returns the secret from which the salts for unknown SCRAM users are derived, on all listeners. Brokers
-// with the same delegation.token.secret.key derive the same salts, also after a restart. Without that key each broker
-// uses its own secret, or a random one until it stops.
+// scramPepper returns the secret from which the fake salts for unknown SCRAM users are derived, on all listeners. Brokers
+// with the same delegation.token.secret.key derive the same salts, even after a restart. Without that key, scramPepper
+// returns its argument or, if that is empty, a random secret that lasts until the broker stops.
 func (t *Tokens) scramPepper(own auth.Secret) auth.Secret {
 	if t.secrets != nil {
 		return auth.NewSecret(string(t.secrets.HMAC("salts of users that do not exist"))) // no token has such an id
@@ -65,8 +65,8 @@ func (t *Tokens) Add(id string) {
 	t.byHMAC[mac] = id
 }
 
-// Exists reports whether a token exists. Invariant: the index is updated before the connections of a removed token are
-// closed, so no login can slip in between.
+// Exists reports whether a token exists. Invariant: a removed token is deleted from the index before its connections are
+// closed. So a concurrent login with the token either fails this check or has its connection closed.
 func (t *Tokens) Exists(id string) bool {
 	mac := t.secrets.HMAC(id)
 	t.mu.Lock()
