@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// largeRequest is the largest frame that the lane mediumLane takes.
+// largeRequest is the largest request, in bytes, that reserves its memory from the pool for medium requests (mediumLane).
 const largeRequest = 1 << 20
 
-// maxArrival is how long a request may keep other requests waiting for its memory. It is shorter than the 10 seconds or
-// more after which clients give up on a request that is not being read, and retry.
+// maxArrival is how long a request that is still being received may hold its memory while other requests wait for memory. It
+// is shorter than the 10 seconds or more after which a client gives up on a request that the broker is not reading, and
+// retries.
 const maxArrival = 5 * time.Second
 
-// lane names one of the pools of arrivals.
+// lane identifies one of the memory pools for requests that are still being received; see [arrivals].
 type lane int
 
 const (
 	mediumLane    lane = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
 	largeLane                 // larger requests
 	slowLane                  // requests that have taken longer than maxArrival
-	oversizedLane             // one slow request that is larger than a client's half of slowLane, and would fill that lane
+	oversizedLane             // holds one slow request that is too large for its client's half of slowLane
 	lanes
 )
 
@@ -30,12 +31,14 @@ const (
 // grow until the handler returns.
 //
 // A request reserves its whole size at once, in mediumLane or largeLane, and is not read while it waits for that. It never
-// needs more, so half-received requests cannot deadlock. It reserves from its client's half of the lane first, and then
-// from the lane. A client therefore has at most that half, or a single request, in the lane and in the lane's queue.
+// needs more, so half-received requests cannot deadlock. One client may use at most half of a lane: a request first reserves
+// from a per-client pool of that size, and only then from the lane. So what one client holds in a lane, together with what
+// it is queued for, is at most half of the lane, or a single request.
 //
-// A request that has had its memory for longer than maxArrival must give way if another one waits for it. It moves to
-// slowLane or oversizedLane, where it may take any time. If there is no room for it, its connection is closed. Nothing
-// waits for these two lanes, and the requests in them are never displaced, so slow clients always make progress.
+// A request that has held its memory for longer than maxArrival must give it up if another request is waiting. The slow
+// request moves to slowLane or oversizedLane, where it may stay for any time. If there is no room there, its connection is
+// closed. Nothing waits for these two lanes, and the requests in them are never displaced, so slow clients always make
+// progress.
 type arrivals struct {
 	pools   [lanes]*MemoryPool
 	limited bool         // the process has a memory limit
@@ -66,7 +69,8 @@ type arrival struct {
 const keyEnd = 6
 
 // admitArrival waits until there is memory for the frame of size bytes that begins at c.start. At least keyEnd bytes of it
-// must have arrived. The SASL gate is notified of the delay, so that the delay does not count against the client.
+// must have arrived. The wait is reported to the SASL state machine (c.gate), so that the frame is still served if the
+// client's session expires during the wait.
 func (c *Conn) admitArrival(size int) error {
 	s, l := c.server, largeLane
 	if size <= largeRequest {

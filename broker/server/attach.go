@@ -13,7 +13,7 @@ import (
 // connected client.
 type Represented struct {
 	Principal auth.Principal
-	Address   netip.Addr // the client's own
+	Address   netip.Addr // the client's IP address
 	Listener  string     // the listener on which it authenticated
 	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field
 	// Listener, because the client authenticated on an HTTP listener, which does not speak the Kafka protocol.

@@ -8,20 +8,20 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// clientKey tells clients apart for the limits on memory. All connections of one principal from one network (see
-// [auth.NetworkOf]) are one client.
+// clientKey identifies a client for the memory limits. All connections of one principal from one IP network (see
+// [auth.NetworkOf]) count as one client.
 type clientKey struct {
 	principal auth.Principal
 	network   netip.Addr
 }
 
-// clientMemory is what the connections of one client hold together.
+// clientMemory tracks the memory that all connections of one client hold together.
 type clientMemory struct {
 	key         clientKey
 	connections int // guarded by clients.mu
 
-	arrivals  [lanes]*MemoryPool // half of each of the server's lanes
-	converted atomic.Int64       // bytes; see convertedMemory
+	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see arrivals
+	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
 }
 
 // clients has an entry for each client with an open connection that has needed memory.
@@ -32,8 +32,8 @@ type clients struct {
 	of map[clientKey]*clientMemory
 }
 
-// client returns the entry of the connection's client. The session at the first call decides which entry that is. The
-// result may be nil after leaveClient. It is safe for concurrent use.
+// client returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
+// principal and address of the session at that time. The result may be nil after leaveClient. It is safe for concurrent use.
 func (c *Conn) client() *clientMemory {
 	c.clientOnce.Do(func() {
 		session, all := c.session.Load(), &c.server.clients

@@ -64,11 +64,11 @@ type Conn struct {
 	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
 
 	gate *auth.Gate // the SASL state machine, nil without SASL; used by the reading goroutine alone
-	// Set while holding a slot for CPU-heavy authentication work, see acquireProcessor; used by the reading goroutine
-	// alone.
+	// hasProcessor is true while the connection holds a slot for CPU-heavy authentication work; see acquireProcessor. Only
+	// the reading goroutine uses it.
 	hasProcessor    bool
 	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
-	authPending     atomic.Bool          // authTimer closes the connection when it fires
+	authPending     atomic.Bool          // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
 	lingers         atomic.Bool          // the client gets time to read the last response, see linger
 	waiting         unauthenticatedEntry // guarded by Server.unauthenticated.mu
@@ -78,7 +78,7 @@ type Conn struct {
 	// mutedUntil is the time until which a quota keeps new requests from starting, in nanoseconds since Server.started. It
 	// is 0 if the connection is not muted.
 	mutedUntil atomic.Int64
-	lastActive atomic.Int64 // server's coarse clock, seconds; for connections.max.idle.ms
+	lastActive atomic.Int64 // time of the last activity, in seconds of Server.coarseNow; for connections.max.idle.ms
 
 	// Used by the reading goroutine alone.
 	buffer *buffer
@@ -87,7 +87,7 @@ type Conn struct {
 	buf          []byte
 	start        int // buf[start:end] has been read and not been parsed
 	end          int
-	clientID     string // of the last request; cached because it rarely changes
+	clientID     string // the client id of the last request; cached because it rarely changes
 	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
 	readFn       func(fd uintptr) bool
 	readN        int
@@ -99,7 +99,7 @@ type Conn struct {
 	arrival      arrival // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.client
-	converted    atomic.Int64  // bytes; see convertedMemory
+	converted    atomic.Int64  // bytes of down-converted records; see convertedMemory
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
 
@@ -153,7 +153,8 @@ func (c *Conn) Listener() *Listener { return c.listener }
 // Session returns the client's current session.
 func (c *Conn) Session() *Session { return c.session.Load() }
 
-// ClientID returns the client id of the last request. Only [ConnHandler] may call it.
+// ClientID returns the client id of the last request. Only the connection's [ConnHandler] may call it, from the reading
+// goroutine.
 func (c *Conn) ClientID() string { return c.clientID }
 
 // Handler returns what [Handler.Connect] has returned for the connection.
@@ -212,7 +213,9 @@ func (c *Conn) readLoop() error {
 		c.readAt = time.Now()
 		for {
 			if !c.hasFrame() {
-				c.handler.Flush() // requests that the handler has held back point into the buffer, which nextFrame may move
+				// The handler may have deferred requests in order to batch them. They point into the buffer, whose contents
+				// nextFrame may move, so they must be processed first.
+				c.handler.Flush()
 			}
 			frame, err := c.nextFrame()
 			if err != nil {

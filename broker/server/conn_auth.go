@@ -97,8 +97,9 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 	return t.ConnectionState(), err
 }
 
-// serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] if the
-// listener authenticates other clients (the argument recorded is true), or if its address determines its principal.
+// serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] in two
+// cases: the argument recorded is true, which callers pass on listeners that authenticate other clients, or the client's
+// address determines its principal.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
 	c.server.unauthenticated.leave(c)
@@ -146,8 +147,8 @@ func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authentica
 	c.server.Metrics.Authentications.Add(1)
 	c.session.Store(&Session{Principal: who.Principal, Host: c.peer.Addr(), Listener: c.listener, TokenID: who.TokenID, Authenticated: authenticated})
 	if who.TokenID != "" && !c.listener.auth.TokenExists(who.TokenID) {
-		// The token was removed after the gate had looked it up. The removal closes the token's sessions, but may have
-		// missed this one.
+		// The token was removed after the gate had looked it up. The removal closes all connections that use the token, but
+		// may have missed this one, because its session was stored only just now.
 		c.authenticationFailed(who.Mechanism, who.Principal, errTokenGone)
 		return errTokenGone
 	}
@@ -338,8 +339,8 @@ func (c *Conn) closeDelayed(frame []byte, v *auth.Verdict) error {
 	return c.closeLater(c.authenticationRequest(frame), v.Answer, c.server.settings.Load().FailedAuthDelay)
 }
 
-// frameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the gate may
-// have a lower limit than requestSize.
+// frameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may
+// impose a lower limit than socket.request.max.bytes.
 func (c *Conn) frameSize(size int) error {
 	most := c.gate.MaxFrameBytes()
 	if c.gate.Open() || most == 0 {

@@ -201,7 +201,8 @@ func (c *Conn) makeRoom(size int) error {
 		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))
 	}
 	if c.arrival.size > 0 {
-		// Keep the next request out of this buffer. Otherwise it would hold on to the buffer while it waits for memory.
+		// Limit the buffer to this frame, so that no bytes of the next request are read into it. They would keep this large
+		// buffer in use while that request waits for its own memory.
 		bigger = bigger[:min(size, len(bigger))]
 	}
 	copy(bigger, c.buf[c.start:c.end])

@@ -6,8 +6,8 @@ import (
 )
 
 // enqueue appends r to the request queue, which determines the order of responses. It first waits while the connection has
-// too many requests in flight or too many unsent bytes. A request that holds memory skips the wait, because it already
-// waited before acquiring that memory.
+// too many requests in flight or too many unsent bytes. A request that has reserved memory from Server.Memory skips the
+// wait, because it already waited before reserving.
 func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,8 +93,9 @@ func (c *Conn) complete(r *Request) {
 	c.server.Memory.Release(admitted)
 }
 
-// ReplyAll sends the responses to requests that the handler has held back. The requests must hold no memory and have no
-// attachments, and the Encoded field of each must be a complete frame. Only [ConnHandler] may call it.
+// ReplyAll sends the responses to requests that the handler has deferred in order to batch them. The requests must have no
+// reserved memory and no attachments, and the Encoded field of each must be a complete frame. Only the connection's
+// [ConnHandler] may call it.
 func (c *Conn) ReplyAll(answered []*Request) {
 	if len(answered) == 0 {
 		return

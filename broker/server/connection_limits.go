@@ -19,8 +19,9 @@ import (
 //     most one window for one connection;
 //   - max.connections.per.ip and its overrides: the connection is closed at once.
 //
-// If there are several listeners, the limits for the whole broker do not apply to the inter-broker listener. If its
-// connections exceed max.connections, the least recently active connections of other listeners are closed.
+// If there are several listeners, the limits for the whole broker do not apply to the inter-broker listener. If a new
+// connection on that listener takes the total above max.connections, the least recently active connections of other
+// listeners are closed.
 //
 // Lock order: mu is a leaf.
 type connectionLimits struct {
@@ -29,8 +30,8 @@ type connectionLimits struct {
 	windows int           // the number of windows that a rate is averaged over
 	now     func() time.Time
 	logger  *slog.Logger
-	// The largest number of connections for which there are file descriptors. It works like max.connections, but no
-	// setting can raise it.
+	// maxFiles is the number of file descriptors available for connections. It works like max.connections, but no setting
+	// can raise it.
 	maxFiles int
 
 	mu sync.Mutex

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// convertedMemory limits the records that were converted for old clients, until they have been written to their sockets.
-// It is separate from [Server.Memory], because a client that does not read its answers would block other requests there.
-// Nothing waits for it: a request that gets less memory converts fewer records.
+// convertedMemory limits the memory of records that were down-converted for old clients, until they have been written to the
+// socket. It is separate from [Server.Memory], because a client that does not read its responses would hold that memory and
+// block other requests. No request waits for it: a request that gets less memory converts fewer records.
 //
 // Lock order: mu is a leaf.
 type convertedMemory struct {
@@ -19,8 +19,9 @@ type convertedMemory struct {
 // ReserveConverted reserves up to size more bytes for converted records, and returns how many it has got, which may be 0. It
 // never waits. The request holds them until its answer has been written, or until HoldConverted changes the amount.
 //
-// What the client and the connection already hold is subtracted from the free memory. One connection therefore gets a third
-// of it, and one client less than half, so that some is left for the client's other connections and for other clients.
+// To keep one client from taking everything, the available memory is computed as the free memory minus what the client and
+// this connection already hold. A single connection can therefore get at most a third of the free memory, and a client less
+// than half.
 func (r *Request) ReserveConverted(size int64) int64 {
 	c, all := r.Conn, &r.Conn.server.converted
 	client := c.client()
@@ -30,7 +31,7 @@ func (r *Request) ReserveConverted(size int64) int64 {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	room := all.limit - all.held.Load() - client.converted.Load() - c.converted.Load()
-	size = max(0, min(size, room/3)) // each byte counts in all three sums
+	size = max(0, min(size, room/3)) // each reserved byte raises all three amounts subtracted above
 	r.HoldConverted(r.converted + size)
 	return size
 }

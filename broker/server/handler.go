@@ -15,8 +15,8 @@ type Handler interface {
 	// ConnectionDelay returns how long a new connection from an address has to wait for its
 	// quota (KIP-612). A connection that has to wait is closed after that time.
 	ConnectionDelay(address netip.Addr) time.Duration
-	// Authenticated records an authentication. An error closes a connection that has just
-	// authenticated.
+	// Authenticated records an attempt to authenticate, successful or not. If it returns an error for a successful one, the
+	// connection is closed.
 	Authenticated(c *Conn, a *Authentication) error
 }
 
@@ -39,7 +39,7 @@ type ConnHandler interface {
 // API describes how the requests of one API are read.
 type API struct {
 	Key      int16
-	Name     string // Kafka's, e.g. "ListOffsets"
+	Name     string // Kafka's name for the API, e.g. "ListOffsets"
 	Min, Max int16  // versions served
 	// OwnDecoder means that the handler decodes the body itself, with a decoder whose memory use is bounded by design. For
 	// all other APIs the server checks the body against the schema and decodes it into Request.Msg.
@@ -61,6 +61,6 @@ type Authentication struct {
 const (
 	ByTLS       = "TLS"       // the client's certificate, or a TLS listener that asks for none
 	BySASL      = "SASL"      // the client has not named a mechanism
-	ByAddress   = "ADDRESS"   // barnabas.address.principals
+	ByAddress   = "ADDRESS"   // the principal comes from barnabas.address.principals
 	ByAnonymous = "ANONYMOUS" // no authentication
 )

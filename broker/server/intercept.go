@@ -16,7 +16,7 @@ func (r *Request) intercepted() {
 	f := r.intercept
 	r.intercept = nil
 	r.Conn.mu.Lock()
-	r.onClose = nil // set by the handler, which considers the request answered
+	r.onClose = nil // the handler set this callback, but now considers the request answered
 	r.Conn.mu.Unlock()
 	f()
 }
@@ -41,7 +41,7 @@ func (r *Request) NeverReply() {
 }
 
 // Delay sends the answers that are ready, and waits before the request is handled. Only the handler may call it, from
-// the reading goroutine. It reports false if the connection was closed on this side during the delay.
+// the reading goroutine. It reports false if the broker closed the connection during the delay.
 func (r *Request) Delay(d time.Duration) bool {
 	r.Conn.Mute(d)
 	return r.Conn.waitMuted() == nil

@@ -72,8 +72,8 @@ func (a *APIMetrics) InFlight() int64 {
 	return a.Requests() - finished
 }
 
-// finishedRequests collects requests whose answers have moved to the connection's output. It adds runs of requests with
-// the same API and latency bucket to the metrics in one step.
+// finishedRequests batches the metric updates for requests whose responses have moved to the connection's output.
+// Consecutive requests with the same API and latency bucket are added to the metrics in one step.
 type finishedRequests struct {
 	key, bucket int
 	countedIn   *APIMetrics // see Request.CountIn

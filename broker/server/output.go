@@ -16,13 +16,13 @@ const sendfileSlice = 256 << 10
 // errRegionShort means that a log file ended before the end of a region that it should contain.
 var errRegionShort = errors.New("a log file is shorter than its index says")
 
-// output is a run of answers on its way to a socket: bytes, with regions of log files between them.
+// output is a sequence of responses waiting to be written to a socket: encoded bytes, interleaved with regions of log files.
 type output struct {
 	bytes     []byte
 	buffer    *buffer      // the pooled buffer that backs the slice above, or nil
 	regions   []Attachment // their At fields are positions in the slice above
 	size      int          // total size, including regions
-	converted int64        // the reservations of the answers; see Request.ReserveConverted
+	converted int64        // memory reserved for down-converted records; see Request.ReserveConverted
 	hangUp    bool         // close the connection after this output has been sent
 }
 
@@ -147,7 +147,7 @@ type sender struct {
 	bytesFn  func(fd uintptr) bool
 	regionFn func(fd uintptr) bool
 	bytes    []byte // left to send
-	src      int    // the file of a region
+	src      int    // the descriptor of the log file being sent
 	pos      int64  // position in that file
 	left     int    // bytes of the region left to send
 	err      error

@@ -49,21 +49,21 @@ type Request struct {
 
 	countedIn *APIMetrics // see CountIn
 
-	converted int64 // bytes; see ReserveConverted
+	converted int64 // bytes reserved for down-converted records; see ReserveConverted
 
 	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
 
-	next     *Request // in the connection's queue; guarded by conn.mu
+	next     *Request // the next request in the connection's queue; guarded by conn.mu
 	done     bool     // answered; guarded by conn.mu
 	admitted int64    // bytes of memory this request holds; guarded by conn.mu once it is in the queue
 }
 
-// Attachment is a run of bytes inside an answer that was not encoded into it: a region of
-// a log file, or a part of the request's scratch buffer.
+// Attachment is a part of a response that is not copied into Request.Encoded, but inserted when the response is sent. It is
+// either a region of a log file or a part of Request.Scratch.
 type Attachment struct {
 	At       int // position in Encoded at which it is inserted
 	Region   log.Region
-	From, To int // in Scratch, if the region is empty
+	From, To int // the range in Request.Scratch, used if Region is empty
 }
 
 // Size returns how many bytes go into the answer.

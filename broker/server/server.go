@@ -21,8 +21,8 @@ type Options struct {
 	Settings Settings
 	Logger   *slog.Logger // nil: discards
 	Repeats  Repeats      // rate-limits repeated log lines; if nil, every line is written
-	// IsBetweenNodes reports whether a request with this API key, which may be any number, comes from another broker or a
-	// controller. Such a request never waits for memory while it is received. It may be nil.
+	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
+	// never waits for memory while it is received. The key has not been validated yet. The function may be nil.
 	IsBetweenNodes func(s *Session, key int16) bool
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
@@ -38,11 +38,11 @@ type Options struct {
 type Settings struct {
 	MaxConnections               int            // max.connections
 	MaxConnectionsPerIP          int            // max.connections.per.ip
-	MaxConnectionsPerIPOverrides map[string]int // max.connections.per.ip.overrides, host or address as written
+	MaxConnectionsPerIPOverrides map[string]int // max.connections.per.ip.overrides, by host name or address
 	MaxConnectionCreationRate    int            // max.connection.creation.rate, per second
 	ConnectionsMaxIdle           time.Duration  // connections.max.idle.ms; negative: never closed
 	FailedAuthDelay              time.Duration  // connection.failed.authentication.delay.ms
-	SendBufferBytes              int            // socket.send.buffer.bytes; 0: the system's
+	SendBufferBytes              int            // socket.send.buffer.bytes; 0 uses the system's default
 	Listeners                    map[string]ListenerSettings
 }
 
@@ -89,7 +89,7 @@ type Server struct {
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
 	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
-	authTimeout     atomic.Int64 // authTimeout, in nanoseconds; only tests change it
+	authTimeout     atomic.Int64 // the timeout for authentication, in nanoseconds; only tests change it
 	timeEach        atomic.Bool  // see TimeEachRequest
 
 	wg sync.WaitGroup

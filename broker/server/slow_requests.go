@@ -6,7 +6,7 @@ import (
 )
 
 // slowRequestWindow is how long a partially received request may arrive at less than minRequestRate before its connection
-// is closed. It is longer than clients wait for a response, which most of them measure from the first byte that they send.
+// is closed. It is longer than the request timeout of clients, which most of them start when they send the first byte.
 const slowRequestWindow = time.Minute
 
 // minRequestRate is the minimum rate, in bytes per second, at which a request must arrive during a slowRequestWindow.
@@ -19,7 +19,8 @@ const maxResponseStall = 10 * time.Minute
 // counts. Time in which the broker does not read, for example because the connection is muted, is excluded. Times are in
 // seconds of Server.coarseNow.
 type slowRequest struct {
-	// Start of the window while the broker is waiting for the client, otherwise 0. sweepConnections reads it.
+	// since is the start of the window while the broker is waiting for the client, and otherwise 0. sweepConnections reads
+	// it.
 	since atomic.Int64
 
 	// Used by the reading goroutine alone.

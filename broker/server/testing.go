@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Testing lets tests of a whole broker see and change what clients cannot.
+// Testing gives the tests of a whole broker access to internal state of the server that clients cannot see or change.
 type Testing struct{ s *Server }
 
 // Testing returns the methods for tests.
@@ -23,14 +23,15 @@ func (t Testing) LimitUnauthenticated(connectionsPerIP int, bytes int64) {
 	})
 }
 
-// ForNewClients runs a change that takes effect for clients that connect later and have to authenticate.
+// ForNewClients calls change while holding the lock of the unauthenticated clients. Clients that connect later and have to
+// authenticate are thus guaranteed to see the change.
 func (t Testing) ForNewClients(change func()) {
 	t.s.unauthenticated.mu.Lock()
 	defer t.s.unauthenticated.mu.Unlock()
 	change()
 }
 
-// Sweep runs the check of the connections as if that much time had passed.
+// Sweep checks for idle, slow and stalled connections as if the given time had passed.
 func (t Testing) Sweep(later time.Duration) {
 	t.s.sweepConnections(t.s.coarseNow.Load() + int64(later/time.Second))
 }
@@ -73,7 +74,7 @@ func (t Testing) Waiting() (requests, answers int) {
 	return requests, answers
 }
 
-// Processors returns how many processors work for unauthenticated clients.
+// Processors returns how many of the CPU slots for unauthenticated clients are in use.
 func (t Testing) Processors() int { return t.s.unauthenticated.processors.Taken() }
 
 // HoldMemory takes all the memory that requests may have until release is called.

@@ -18,7 +18,7 @@ type Timers struct {
 type Timer struct {
 	at    time.Time
 	fire  func() // runs in a goroutine of its own
-	index int    // in the heap, plus one; 0 when not in it
+	index int    // the position in the heap plus one; 0 if the timer is not in the heap
 }
 
 func newTimers() *Timers { return &Timers{kick: make(chan struct{}, 1)} }

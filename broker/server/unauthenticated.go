@@ -32,9 +32,9 @@ type unauthenticatedClients struct {
 	refused atomic.Int64 // connections closed right after they were accepted
 
 	mu        sync.Mutex
-	listeners map[*Listener]*list.List  // of *Conn, the oldest first
-	addresses map[netip.Addr]*list.List // the same connections, by auth.NetworkOf
-	memory    places.Places[netip.Addr] // bytes of incomplete frames, also by auth.NetworkOf
+	listeners map[*Listener]*list.List  // the connections of each listener (*Conn), oldest first
+	addresses map[netip.Addr]*list.List // the same connections by IP network (auth.NetworkOf)
+	memory    places.Places[netip.Addr] // bytes of incomplete frames per IP network
 }
 
 // unauthenticatedLimits are a server's limits on unauthenticated clients. Only tests change them.
