@@ -125,8 +125,9 @@ func stringOf(s *string) string {
 	return *s
 }
 
-// verifyStates checks the states that the new session has found in memory with acquired records. A former member may
-// hold these, and the group may have been deleted or reset since.
+// verifyStates is called for a new session. For each of its partitions whose state is in memory and not idle, it checks with
+// the share coordinator that the state is still current. Records may still be locked by a former member, which keeps the
+// state in memory although the group may have been deleted or its offsets reset since then.
 func (f *shareFetch) verifyStates() {
 	var busy []*sharedPartition
 	f.h.shared.mu.Lock()
@@ -164,7 +165,8 @@ func (f *shareFetch) fetch() {
 			if err != nil {
 				shared[i] = nil
 				if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-					// An unavailable coordinator only means that there are no records yet.
+					// If the share coordinator is unavailable, the partition just returns no records. Other errors are
+					// reported.
 					f.fail(key, err)
 				}
 				continue

@@ -17,7 +17,7 @@ import (
 // Options are the dependencies of the handlers besides a [request.Context].
 type Options struct {
 	PruneInterval time.Duration // share.coordinator.state.topic.prune.interval.ms
-	Logger        *slog.Logger  // of the share coordinator
+	Logger        *slog.Logger  // the logger for the share coordinator
 	Peers         *peers.Peers
 	Offsets       *peers.OffsetSearcher
 	// SessionMemory is how many bytes all share sessions may hold together.

@@ -40,9 +40,9 @@ func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
 
 // sharedPartition is the state of one share group in one partition, in memory while members read it.
 //
-// The method load reads the stored state. After that, each change is first made in the field core, and then sent to the
-// share coordinator, one request at a time. If the state in memory can no longer be used, for example because another broker
-// leads the partition, err is set, and the next request loads the state again.
+// The method load reads the stored state. After that, each change is first applied to the state machine in memory (the field
+// core), and then sent to the share coordinator, one request at a time. If the state in memory can no longer be used, for
+// example because another broker leads the partition, the field err is set, and the next request loads the state again.
 type sharedPartition struct {
 	h           *Handlers
 	key         sharestate.Key
@@ -55,7 +55,7 @@ type sharedPartition struct {
 	err     error // why this copy of the state can no longer be used, or nil
 	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
 	core    *locks.Partition
-	resets  bool                     // the stored state is being reset, see follow
+	resets  bool                     // the stored state is being reset; see sharedPartition.follow
 	fetched bool                     // at least one fetch has requested records since the state was loaded
 	waiting map[*shareFetch]struct{} // fetches that wait for records to become available
 	unsaved []shareWrite             // the changes that have not been sent to the share coordinator yet
@@ -174,7 +174,8 @@ func (p *sharedPartition) isIdle() bool {
 }
 
 func (p *sharedPartition) isIdleLocked() bool {
-	return !p.storing && (p.core == nil || p.err != nil || p.core.Deadline() == 0) // the locks of a failed copy never end
+	// Ignore the record locks of a copy that has failed, because they never expire.
+	return !p.storing && (p.core == nil || p.err != nil || p.core.Deadline() == 0)
 }
 
 // refresh makes the next request load an idle partition again. The share coordinator may be on another broker, and
@@ -194,8 +195,9 @@ func (p *sharedPartition) refresh() {
 	}
 }
 
-// verify is refresh for a partition that is not idle: it makes the next request load the state again if the stored one has
-// a higher epoch. It calls done in any case. Without an answer the state stays, and its next write is refused.
+// verify does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
+// stored state's epoch and, if that is higher, makes the next request load the state again. It calls done in any case. If
+// the coordinator does not answer, the state stays in memory; if it is stale, the coordinator refuses its next write.
 func (p *sharedPartition) verify(done func()) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateAnswer, err error) {
 		defer done()
@@ -455,8 +457,8 @@ func (p *sharedPartition) follow(l *log.Log) {
 	}
 }
 
-// reset resets the stored state to an offset below its start offset, because a write cannot lower the start offset.
-// The state is then loaded again.
+// reset moves the stored state back to an offset below its start offset. An ordinary write cannot lower the start offset, so
+// reset initializes the state again. The next request then reloads it.
 func (p *sharedPartition) reset(offset int64) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyInitializeShareGroupState, key: p.key, epoch: p.epoch, startOffset: offset,
 		done: func(shareStateAnswer, error) {

@@ -75,7 +75,7 @@ func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
 	session.partitions = slices.Clone(session.partitions)
-	s.joinLocked(session, r.add) // Add before removing: a partition that is only acknowledged is in both r.add and r.forget
+	s.joinLocked(session, r.add) // add first: a partition that is only being acknowledged is in both r.add and r.forget
 	for _, key := range r.forget {
 		if _, ok := session.has[key]; ok {
 			delete(session.has, key)

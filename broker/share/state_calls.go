@@ -12,7 +12,7 @@ import (
 
 // shareStateCall is a request to the share coordinator, which may be at another broker.
 type shareStateCall struct {
-	api         int16 // KeyInitializeShareGroupState to KeyReadShareGroupStateSummary
+	api         int16 // the API key, from KeyInitializeShareGroupState to KeyReadShareGroupStateSummary
 	key         sharestate.Key
 	epoch       int32 // the state epoch for Initialize, the leader epoch for Read
 	startOffset int64 // for Initialize

@@ -38,7 +38,8 @@ type span struct {
 	holder string // the member that has acquired the records
 	lockMs int64  // when their lock expires
 
-	// write, if not 0, is the id of the Write that must be stored before the span changes to the state in the field next.
+	// write, if not 0, is the id of a Write that is waiting to be stored. Once it is stored, the span's state becomes
+	// span.next.
 	write uint64
 	next  DeliveryState
 }
@@ -68,7 +69,7 @@ func NewPartition(s State) *Partition {
 		}
 		state := b.State
 		if state == Archiving {
-			state = Available // its dead letter may not have been written
+			state = Available // deliver it again, because its dead letter may not have been written
 		}
 		p.spans = appendSpan(p.spans, span{first: first, last: b.Last, state: state, deliveries: b.Deliveries})
 		p.end = b.Last + 1
@@ -117,8 +118,8 @@ func (p *Partition) unfinished() int64 {
 	return n
 }
 
-// Next returns the offset at which to read the log for the next delivery; ok is false while the group may not get
-// more records.
+// Next returns the offset at which to read the log for the next delivery. ok is false if no record is waiting for redelivery
+// and the group has reached Limits.Records.
 func (p *Partition) Next(l Limits) (offset int64, ok bool) {
 	for i := range p.spans {
 		if p.spans[i].state == Available {
