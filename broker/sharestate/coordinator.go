@@ -23,7 +23,7 @@ type Storage interface {
 // Options of a [Coordinator].
 type Options struct {
 	Storage       Storage       // required
-	PruneInterval time.Duration // how often records that are not needed any more are deleted; 5 minutes
+	PruneInterval time.Duration // how often records that are not needed any more are deleted; default: 5 minutes
 	Logger        *slog.Logger  // default: discard
 
 	// HasTopic reports whether a topic exists, as far as this broker knows now. It must not block. By default all
@@ -63,7 +63,8 @@ func (c *Coordinator) PartitionFor(k Key) (partition int32, ok bool) {
 	return c.ledPartitions.PartitionFor(k.String())
 }
 
-// do runs f on the states of the key's shard, and calls done when the record that f returns is replicated.
+// do runs f on the states in the partition of __share_group_state that k belongs to. It calls done when the record that f
+// returns is replicated.
 func (c *Coordinator) do(k Key, f func(m states, nowMs int64) (*record, error), done func(error)) {
 	if code := c.Do(k.String(), request{f, done}); code != protocol.None {
 		done(code)
@@ -75,8 +76,8 @@ func (c *Coordinator) Initialize(k Key, epoch int32, startOffset int64, done fun
 	c.do(k, func(m states, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
 }
 
-// Read returns a state to the partition's leader, whose epoch is leaderEpoch. After that, leaders with an older epoch are
-// rejected.
+// Read passes the state of k to done. The caller is the leader of the partition that the group consumes, and leaderEpoch is
+// its leader epoch. After that, leaders with an older epoch are rejected.
 func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, error)) {
 	var found locks.State
 	c.do(k, func(m states, nowMs int64) (r *record, err error) {

@@ -34,7 +34,7 @@ func (m snapshotOffsets) oldest(next int64) int64 {
 
 // removeOrphans removes the states of topics that were deleted while the partition had no coordinator. Otherwise deleteOld
 // would keep writing new snapshots of these states forever. The metadata may be slightly older than the states, so a topic
-// counts as deleted only when two runs in a row have not found it.
+// counts as deleted only when it is missing from the metadata in two consecutive calls.
 func (s *shard) removeOrphans() actions {
 	missing, gone := topicsDeleted{}, topicsDeleted{}
 	for k := range s.states {

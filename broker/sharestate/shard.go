@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// shard is the [coordinator.Machine] with the states in one partition of __share_group_state.
+// shard is the [coordinator.Machine] that holds the share group states stored in one partition of __share_group_state.
 //
 // A request changes the states before its record is written. If the write fails, the states differ from the log, so the
 // partition is read again.

@@ -16,7 +16,8 @@ type Key struct {
 	Partition int32
 }
 
-// String returns the text whose hash decides which partition of the topic, and so which coordinator, has the key.
+// String returns the key as group:topicID:partition. The hash of this text selects the key's partition of
+// __share_group_state, and thus its coordinator.
 func (k Key) String() string {
 	return k.Group + ":" + k.Topic.String() + ":" + strconv.Itoa(int(k.Partition))
 }
@@ -44,7 +45,7 @@ type Update struct {
 type Summary struct {
 	StateEpoch, LeaderEpoch int32
 	StartOffset             int64
-	Finished                int32 // how many offsets at or above StartOffset are finished; -1 if unknown
+	Finished                int32 // the number of acknowledged or archived offsets at or above StartOffset; -1 if unknown
 }
 
 // states holds the states in one partition of __share_group_state. Its methods do no I/O: they return the records that the
@@ -54,7 +55,7 @@ type states map[Key]*state
 type state struct {
 	snapshotEpoch int32
 	epoch         int32
-	leaderEpoch   int32 // of the partition whose records the group reads
+	leaderEpoch   int32 // the leader epoch of the partition that the group consumes
 	startOffset   int64
 	finished      int32
 	createdMs     int64

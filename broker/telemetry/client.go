@@ -9,7 +9,7 @@ import (
 
 // Client holds the properties of a client that a subscription can select by.
 type Client struct {
-	Connection      uint64 // number of its connection
+	Connection      uint64 // identifies the client's connection
 	ID              string
 	SoftwareName    string
 	SoftwareVersion string
@@ -17,7 +17,7 @@ type Client struct {
 	Port            string
 }
 
-// maxKeptBytes is how much of each name of a client is kept with its instance.
+// maxKeptBytes limits the length of the client id, software name and software version that the Manager stores for a client.
 const maxKeptBytes = 1 << 10
 
 // shortened returns a copy of the client with long names truncated to maxKeptBytes.

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxClientInstances bounds the cache of clients; the least recently seen goes first.
+	// maxClientInstances bounds the cache of clients. The least recently seen client is evicted first.
 	maxClientInstances = 16384
 	// defaultPushInterval applies to clients that no subscription matches.
 	defaultPushInterval = 5 * time.Minute
@@ -30,20 +30,20 @@ const (
 // Manager tracks client instances and their subscriptions. Without a receiver, GetTelemetrySubscriptions and PushTelemetry
 // are still served but not advertised, as on an Apache broker without a receiver.
 //
-// A client instance is removed when its connection closes, when it has been silent for
-// three push intervals, or when it is the least recently seen of too many.
+// A client instance is removed when its connection closes, when it has been silent for three push intervals, or when the
+// cache is full and it is the least recently seen instance.
 type Manager struct {
 	// Constant after New.
 	maxBytes int
-	receiver receiver // nil: off
+	receiver receiver // nil if no receiver is configured
 	now      func() time.Time
 	logger   *slog.Logger
 
 	mu            sync.Mutex
 	subscriptions map[string]config.ClientSubscription
-	version       int // of subscriptions
+	version       int // incremented whenever the subscriptions change
 	instances     map[protocol.UUID]*list.Element
-	recent        list.List // of *clientInstance, the last seen in front
+	recent        list.List // holds *clientInstance values, the most recently seen first
 	connections   map[uint64]*connectionState
 
 	// receiving is held while a payload is decompressed, so that only one payload at a time uses memory.
@@ -56,7 +56,7 @@ type clientInstance struct {
 	id             protocol.UUID
 	client         Client
 	subscriptionID int32
-	version        int // of the subscriptions that it was matched with
+	version        int // Manager.version when the client was matched with the subscriptions
 	metrics        []string
 	interval       time.Duration
 	lastSeen       time.Time
@@ -68,13 +68,14 @@ type clientInstance struct {
 
 // connectionState counts the pushes of one connection. Guarded by Manager.mu.
 type connectionState struct {
-	instance protocol.UUID // the last one seen on the connection
+	instance protocol.UUID // the client instance most recently seen on the connection
 	pushes   int           // number of pushes in the current interval
 	since    time.Time
 }
 
-// maxConnectionPushes limits the pushes of one connection in a push interval, over all its
-// client instance ids, which clients choose freely. One client needs two or three.
+// maxConnectionPushes limits the pushes of one connection in a push interval. A limit for each client instance is not
+// enough, because a client can make up any number of instance ids. A normal client pushes at most two or three times in an
+// interval.
 const maxConnectionPushes = 16
 
 // allowPush reports whether the connection may push once more.
@@ -111,7 +112,7 @@ func (m *Manager) Close() {
 	}
 }
 
-// Apply follows changes of the CLIENT_METRICS resources.
+// Apply updates the subscriptions from the CLIENT_METRICS resources that a metadata delta has changed.
 func (m *Manager) Apply(d *metadata.Delta, image *metadata.Image) {
 	for _, r := range d.Configs {
 		if r.Type != metadata.ClientMetricsResource {
@@ -193,7 +194,7 @@ type Push struct {
 	ClientInstanceID protocol.UUID
 	SubscriptionID   int32
 	Terminating      bool // the client's last push
-	Codec            int8 // of Metrics
+	Codec            int8 // the compression codec of Metrics
 	Metrics          []byte
 }
 

@@ -10,21 +10,21 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// pipeReceiver is the fileReceiver for pipes and devices. The reader of a pipe may stall, so a single goroutine writes,
-// and clients never wait for it. Metrics are refused while too much is queued.
+// pipeReceiver writes metrics to a pipe or device, in the same format as fileReceiver. The reader of a pipe may stall, so a
+// single goroutine writes, and clients never wait for it. Metrics are refused while too much is queued.
 type pipeReceiver struct {
 	// Constant.
 	file  *os.File
 	queue chan []byte
-	stop  chan struct{} // closed: write what is queued, and end
-	ended chan struct{} // closed by the writer
+	stop  chan struct{} // closed to make the writer drain the queue and exit
+	ended chan struct{} // closed when the writer has exited
 
 	queued  atomic.Int64          // bytes that are queued or being written
-	failure atomic.Pointer[error] // of a write; the next receive returns it
+	failure atomic.Pointer[error] // the error of a failed write; the next call of receive returns it
 }
 
 const (
-	// pipeQueueLength and pipeQueueBytes limit the queue; one payload is always accepted.
+	// pipeQueueLength and pipeQueueBytes limit the queue. An empty queue accepts a payload of any size.
 	pipeQueueLength = 1024
 	pipeQueueBytes  = 4 << 20
 	// pipeDrainTime is how long close waits for the queue to be written.
@@ -85,8 +85,8 @@ func (r *pipeReceiver) write(message []byte) {
 	r.queued.Add(-int64(len(message)))
 }
 
-// close waits up to pipeDrainTime for the queue to be written. A write to a device without
-// deadlines, such as a terminal, may last longer than close.
+// close waits up to pipeDrainTime for the queue to be written. A write to a device without deadlines, such as a terminal,
+// may still be blocked when close returns.
 func (r *pipeReceiver) close() {
 	r.file.SetWriteDeadline(time.Now().Add(pipeDrainTime))
 	close(r.stop)

@@ -18,7 +18,7 @@ type receiver interface {
 	close()
 }
 
-// openReceiver opens the receiver that barnabas.telemetry.receiver names; nil for "off".
+// openReceiver opens the receiver that barnabas.telemetry.receiver names. It returns nil if the value is empty or "off".
 func openReceiver(value string, logger *slog.Logger) (receiver, error) {
 	switch value {
 	case "", "off":
@@ -33,12 +33,12 @@ func openReceiver(value string, logger *slog.Logger) (receiver, error) {
 	return r, nil
 }
 
-// fileReceiver appends each payload to a file, after its length as a varint: the stream
-// form of Protocol Buffers' own libraries (such as parseDelimitedFrom).
+// fileReceiver appends each payload to a file, prefixed with its length as a varint. Protocol Buffers libraries can read
+// this format, for example with parseDelimitedFrom.
 type fileReceiver struct {
 	file   regularFile
 	size   int64 // where the last complete message ends
-	torn   bool  // an incomplete message follows, which could not be truncated
+	torn   bool  // the file ends in a partial message, because truncating it after a failed write also failed
 	buffer []byte
 }
 

@@ -2,8 +2,8 @@ package txn
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// addEvent adds partitions to a transaction, which begins with the first, or verifies that
-// they are in it.
+// addEvent adds partitions to a transaction, or verifies that they are in it. Adding the first partition starts the
+// transaction.
 type addEvent struct {
 	id            string
 	producerID    int64
@@ -54,7 +54,8 @@ func (c *core) addPartitions(e addEvent) {
 		c.verify(t, &e)
 		return
 	case t.writing || t.state.isPrepared() && t.isNext(e.producerID, e.producerEpoch):
-		// The record that is being written may contain the very id or epoch that the producer has sent.
+		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
+		// previous transaction completes.
 		if e.patient {
 			t.deferred = append(t.deferred, deferredAdd{e, c.nowMs})
 			return
@@ -86,8 +87,8 @@ func (c *core) addPartitions(e addEvent) {
 	c.write(t, next, answer)
 }
 
-// isNext reports whether the producer has the id and epoch of the next transaction, which begins when the current one
-// is complete.
+// isNext reports whether producerID and epoch are the values that the producer will use for its next transaction, which
+// begins when the current one is complete.
 func (t *transaction) isNext(producerID int64, epoch int16) bool {
 	if t.nextProducerID != noID {
 		return producerID == t.nextProducerID && epoch == 0

@@ -14,22 +14,22 @@ const noID = -1
 // last transaction. After that transaction the producer gets a new producer id.
 const lastEpoch = math.MaxInt16 - 1
 
-// epochBump is the first transaction version (KIP-890) in which every end of a transaction raises the producer's
-// epoch. So a late request of an earlier transaction is recognised by its epoch.
+// epochBump is the first transaction version (KIP-890) in which every end of a transaction raises the producer's epoch. A
+// delayed request from an earlier transaction can therefore be recognized by its old epoch.
 const epochBump = 2
 
 // idState is the state of a transactional id, as __transaction_state stores it.
 type idState struct {
 	state              State
 	producerID         int64
-	previousProducerID int64 // the previous id, whose epochs ran out
+	previousProducerID int64 // the id that the producer had until it used up all epochs of that id, or -1
 	nextProducerID     int64 // the id that the producer gets once this transaction's markers are written
 	epoch              int16 // -1 until the first record is written
 	lastEpoch          int16 // the same producer's previous epoch, or -1; not stored
 	clientVersion      int16 // transaction version of the client
 	timeoutMs          int32
 	partitions         partitionSet
-	startMs            int64 // of the transaction
+	startMs            int64 // when the transaction started, or -1
 	lastUpdateMs       int64
 }
 
@@ -45,20 +45,20 @@ func newIDState(producerID int64) idState {
 //	Empty → Ongoing → PrepareCommit → CompleteCommit
 //	                → PrepareAbort  → CompleteAbort
 //
-// It is Ongoing from the first partition that is added. When the record with a Prepare state is replicated, the
-// decision is final and the markers are sent. A Complete state is written when every partition has its marker. Only
-// then can the next transaction begin, or InitProducerId lead back to Empty. Clients of transaction version 2 can
-// also abort while no transaction is open, which only gives them a new epoch.
+// It becomes Ongoing when the first partition is added. When the record with a Prepare state is replicated, the decision is
+// final and the markers are sent. A Complete state is written when every partition has its marker. Only then can the next
+// transaction begin, or InitProducerId reset the state to Empty. Clients of transaction version 2 can also abort while no
+// transaction is open, which only gives them a new epoch.
 type transaction struct {
 	id string
 	idState
 
-	// Invariant: while the field writing is true, a record of this id is being written and nothing else is decided for it.
+	// Invariant: while the field writing is true, a record of this id is being written and no other state change may start.
 	// The field deferred holds the events that wait for the end of the write, or for the markers.
 	writing  bool
 	deferred []deferredAdd
 
-	decision int64        // sequence number of the decision (core.decisions) that the markers belong to
+	decision int64        // identifies the current commit or abort, so that results of older markers are ignored
 	unmarked partitionSet // partitions of a prepared transaction whose marker is not written yet
 	failed   partitionSet // the subset of the field unmarked whose marker failed and will be sent again
 }
@@ -92,7 +92,7 @@ type write struct {
 	finish      func(protocol.ErrorCode)
 }
 
-// markers is one marker for several partitions.
+// markers asks the caller to write the same commit or abort marker to several partitions.
 type markers struct {
 	id         string
 	decision   int64
@@ -114,7 +114,7 @@ type (
 		partition protocol.TopicPartition
 		written   bool
 	}
-	// retryEvent sends the markers again that could not be written.
+	// retryEvent resends the markers that could not be written.
 	retryEvent struct{}
 	// timeoutsEvent aborts the transactions that have exceeded their timeout.
 	timeoutsEvent struct{}
@@ -193,7 +193,7 @@ func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)
 	})
 }
 
-// resume handles the events that waited for a transaction, unless it is busy again.
+// resume handles the deferred events of t in order. It stops while t has a write in progress or is waiting for its markers.
 func (c *core) resume(t *transaction) {
 	for len(t.deferred) > 0 && !t.writing && (!t.state.isPrepared() || c.unloaded) {
 		e := t.deferred[0].addEvent
@@ -214,7 +214,8 @@ func (c *core) unload() {
 	}
 }
 
-// get finds a transactional id whose first record is written.
+// get returns the transaction with the given transactional id. It returns nil if the id is unknown or its first record has
+// not been written yet.
 func (c *core) get(id string) *transaction {
 	if t := c.transactions[id]; t != nil && t.epoch != noID {
 		return t

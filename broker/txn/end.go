@@ -30,8 +30,8 @@ func (c *core) end(e endEvent) {
 	}
 }
 
-// endOld handles EndTxn from a client whose epoch stays the same across transactions. Only the state distinguishes a retried
-// request from a request for the next transaction.
+// endOld handles EndTxn from a client whose epoch stays the same across transactions. A retried request and a request for
+// the next transaction carry the same epoch, so only the transaction's state can tell them apart.
 func (c *core) endOld(t *transaction, e *endEvent, answer func(producerResult)) {
 	switch {
 	case t.producerID != e.producerID:
@@ -49,8 +49,8 @@ func (c *core) endOld(t *transaction, e *endEvent, answer func(producerResult)) 
 	}
 }
 
-// endBumping handles EndTxn from a client that gets a new epoch with every end of a transaction. A repeated request
-// has the previous epoch.
+// endBumping handles EndTxn from a client that gets a new epoch with every end of a transaction. A retried request can be
+// recognized because it still carries the previous epoch.
 func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResult)) {
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
@@ -151,8 +151,8 @@ func (m *idState) raiseEpoch() {
 }
 
 // fence aborts an open transaction and raises the epoch, so that requests with the old epoch are rejected. If byOwner is
-// true, the producer that owns the transaction may continue: lastEpoch keeps its old epoch, which it can exchange for the
-// new one.
+// true, the current producer is not being replaced: its transaction timed out, or it sent InitProducerId itself. Its old
+// epoch is then saved in the field lastEpoch, so that it can present that epoch to obtain the new one.
 func (c *core) fence(t *transaction, byOwner bool, then func(protocol.ErrorCode)) {
 	next := t.idState
 	next.state = PrepareAbort

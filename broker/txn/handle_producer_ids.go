@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// producerIDs hands out producer ids from blocks that the store reserves for this broker.
+// producerIDs hands out producer ids from blocks that the metadata store reserves for this broker.
 type producerIDs struct {
 	*request.Context
 	epoch func() int64 // returns the broker epoch
 
-	turn chan struct{} // a lock for the two fields below: it holds one element while a goroutine uses them
+	turn chan struct{} // guards next and end; it is a channel so that waiting for the lock can time out
 	next int64
 	end  int64
 }

@@ -117,8 +117,8 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 		asked, out := &req.Transactions[i], &resp.Transactions[i]
 		out.TransactionalID = asked.TransactionalID
 		var partitions []protocol.TopicPartition
-		// The flag below is set if this broker does not know one of the partitions, although the partition's leader may
-		// already know it. Such a partition must not be added, because its marker could not be written.
+		// The variable unknown is set if this broker does not know one of the partitions, although the partition's leader
+		// may already know it. Such a partition must not be added, because its marker could not be written.
 		unknown := false
 		for _, t := range asked.Topics {
 			topic := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
@@ -165,14 +165,15 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 }
 
 // mayAddPartitions reports whether the sender of a request of v4 or later has ClusterAction or, failing that, the rights
-// that v3 would need. With an authorizer, Apache Kafka accepts only ClusterAction. Here, if a cluster secret is configured,
-// no client can have ClusterAction, so clients that send these versions could otherwise not use transactions at all.
+// that v3 would need. With an authorizer, Apache Kafka accepts only ClusterAction. This broker is more lenient because, if a
+// cluster secret is configured, only brokers can have ClusterAction. A client that sends v4 or later would otherwise be
+// unable to use transactions.
 func (h *Handlers) mayAddPartitions(r *server.Request, transactions []kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
 		return true
 	}
 	if len(transactions) == 0 || slices.ContainsFunc(transactions, isOfBroker) {
-		return h.Authorize(r, acl.ClusterAction, acl.Cluster()) // in a dry run, Authorize allows the request
+		return h.Authorize(r, acl.ClusterAction, acl.Cluster()) // records the denial; allows the request if ACLs are in dry-run mode
 	}
 	for _, tx := range transactions {
 		if !h.Authorize(r, acl.Write, acl.TransactionalID(tx.TransactionalID)) {
@@ -193,8 +194,8 @@ func isOfBroker(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })
 }
 
-// counter returns a function that calls done on its (n+1)th call. The caller makes the extra call after it has started all n
-// operations.
+// counter returns a function that calls done on its (n+1)th call. Each of n operations calls the function when it finishes,
+// and the caller calls it once more after starting them all. So done runs even if n is 0.
 func counter(n int, done func()) func() {
 	var left atomic.Int64
 	left.Store(int64(n) + 1)
@@ -336,9 +337,8 @@ func (h *Handlers) verifyOffsets(req *kmsg.TxnOffsetCommitRequest, done func(*lo
 	})
 }
 
-// HandleWriteTxnMarkers, key 27, v0-v2 (KIP-98, KIP-664, KIP-1228): write how transactions have
-// ended, on behalf of their coordinator or of an administrator. Needs Alter or ClusterAction on
-// the cluster.
+// HandleWriteTxnMarkers, key 27, v0-v2 (KIP-98, KIP-664, KIP-1228): write commit or abort markers, on behalf of a
+// transaction coordinator or of an administrator. Needs Alter or ClusterAction on the cluster.
 func (h *Handlers) HandleWriteTxnMarkers(r *server.Request) {
 	req := r.Msg.(*kmsg.WriteTxnMarkersRequest)
 	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Refused() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
@@ -442,7 +442,8 @@ func (h *Handlers) HandleDescribeTransactions(r *server.Request) {
 	r.Reply(resp)
 }
 
-// transactionalIDSteps bounds what one request spends on matching ids with its pattern. A common pattern takes some steps for each character.
+// transactionalIDSteps limits the work, in steps of the regular expression matcher, that one ListTransactions request may
+// spend on matching transactional ids. A typical pattern takes a few steps for each character.
 const transactionalIDSteps = 100_000_000
 
 // transactionsLike returns the transactions whose ids match a pattern; ok is false if that takes too many steps.

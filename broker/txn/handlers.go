@@ -15,12 +15,12 @@ import (
 // HandlerOptions are the dependencies of the handlers besides a [request.Context].
 type HandlerOptions struct {
 	Config Config
-	Logger *slog.Logger // of the coordinator
+	Logger *slog.Logger // the coordinator's logger
 	Peers  *peers.Peers
 	// Groups receives the offsets that are committed in a transaction, and is notified when the transaction ends.
 	Groups        *group.Coordinator
 	GroupHandlers *group.Handlers
-	BrokerEpoch   func() int64 // of this broker's registration
+	BrokerEpoch   func() int64 // returns the epoch of this broker's registration
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
 }
@@ -57,7 +57,7 @@ func (h *Handlers) Close() {
 	h.verifications.Close()
 }
 
-// storage is the [coordinator.Storage] in __transaction_state.
+// storage implements [coordinator.Storage] on top of __transaction_state.
 type storage struct{ internaltopic.Storage }
 
 // Load implements [coordinator.Storage].
@@ -71,13 +71,13 @@ func (s storage) Load(ctx context.Context, partition int32, fn func(batch []byte
 // awaitImageMaxPause is the longest polling interval of awaitImage, and so the longest that it can needlessly delay a load.
 const awaitImageMaxPause = 50 * time.Millisecond
 
-// awaitImage waits until the published metadata image includes the leadership that the coordinator was notified of. The
-// notification comes before the image is published, and the older image may lack a partition of a transaction. The
-// coordinator would then treat the partition as deleted and not write its marker, and the transaction would stay open there
-// forever.
+// awaitImage waits until the broker's published metadata image has caught up with the leader epoch in which this broker
+// leads the given partition of __transaction_state. The coordinator is notified of its leadership before that image is
+// published, and the older image may lack a partition of a transaction. The coordinator would then treat the partition as
+// deleted and not write its marker, and the transaction would stay open there forever.
 //
-// A subscription would not help: subscribers are called before the image is current, and each new one starts by comparing
-// the whole image. So awaitImage polls, with exponential backoff.
+// Subscribing to metadata changes would not help: subscribers are also called before the image is published, and each new
+// subscriber starts by comparing the whole image. So awaitImage polls, with exponential backoff.
 func (s storage) awaitImage(ctx context.Context, partition int32) error {
 	tp := protocol.TopicPartition{Topic: StateTopic, Partition: partition}
 	for pause := time.Millisecond; ; pause = min(2*pause, awaitImageMaxPause) {

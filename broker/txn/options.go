@@ -39,8 +39,8 @@ func setDefault(v *time.Duration, d time.Duration) {
 // Options of a [Coordinator]. Storage, Markers and ProducerID are required.
 type Options struct {
 	Config Config
-	// Storage holds __transaction_state. Its appends must not time out: a decision that timed out may still be in the log,
-	// and must not be replaced by the opposite decision.
+	// Storage holds __transaction_state. Its appends must not time out. A commit record whose append timed out may still be
+	// in the log, and the coordinator must not go on to abort the same transaction, or vice versa.
 	Storage coordinator.Storage
 	Markers MarkerWriter
 	// ProducerID returns a producer id that has never been used. It may block.

@@ -43,8 +43,8 @@ func parseKey(b []byte) (id string, known bool, err error) {
 	return id, true, r.Err()
 }
 
-// appendValue writes the state of a transactional id. The previous and the next producer id matter only for clients
-// that get a new epoch with every end of a transaction.
+// appendValue writes the state of a transactional id. The previous and the next producer id matter only for clients that get
+// a new epoch at the end of every transaction (transaction version 2).
 func appendValue(dst []byte, t *idState) []byte {
 	be := binary.BigEndian
 	version := plainValue
@@ -143,8 +143,9 @@ func parseValue(b []byte) (idState, error) {
 		return idState{}, fmt.Errorf("%w: %d", errState, t.state)
 	}
 	if t.clientVersion >= epochBump && t.state != Ongoing && t.state != Empty {
-		// Every end of a transaction has raised the epoch by one, or begun again with 0 under a new producer id. So a
-		// producer that still sends the previous epoch is the current one.
+		// The field lastEpoch is not stored, so reconstruct it. In transaction version 2, ending a transaction either raises
+		// the epoch by one or restarts it at 0 under a new producer id. A request with the epoch from before that change
+		// still comes from the current producer.
 		if t.epoch > 0 {
 			t.lastEpoch = t.epoch - 1
 		} else if t.previousProducerID != noID {

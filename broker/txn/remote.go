@@ -74,16 +74,16 @@ type remoteVerification struct {
 	Write
 	partitions []protocol.TopicPartition
 	done       func(code protocol.ErrorCode, missing []protocol.TopicPartition)
-	until      time.Time // retry until then while the coordinator is not ready for the transaction
+	until      time.Time // the deadline for retries while the coordinator is busy or unavailable
 }
 
 // verificationPause is the pause before a coordinator is asked again.
 const verificationPause = 20 * time.Millisecond
 
-// mayAskTogether reports whether a verification may share a request with those already taken. A response identifies each
-// entry only by transactional id, and Apache Kafka returns entries in the order in which they finish. So a request must not
-// cover two producers of one id: the fenced producer could get its successor's result, and write to a partition outside of
-// any transaction.
+// mayAskTogether reports whether the verification next may be sent in the same request as the verifications in taken. A
+// response identifies each entry only by transactional id, and Apache Kafka returns entries in the order in which they
+// finish. So a request must not cover two producers of one id: the fenced producer could get its successor's result, and
+// write to a partition outside of any transaction.
 func mayAskTogether(taken []remoteVerification, next *remoteVerification) bool {
 	for i := range taken {
 		if taken[i].ID == next.ID && taken[i].Write != next.Write {

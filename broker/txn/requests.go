@@ -85,7 +85,7 @@ type Partitions struct {
 	TransactionalID    string
 	Producer           Producer
 	Partitions         []protocol.TopicPartition
-	TransactionVersion int16 // of the client, see EndTxn
+	TransactionVersion int16 // the client's transaction version; see EndTxn
 	Verify             bool  // only check that the partitions are in the transaction; do not add them
 	// Wait delays the answer until the previous transaction is complete. Without it, the answer during that time is
 	// CONCURRENT_TRANSACTIONS.
@@ -114,8 +114,8 @@ type Description struct {
 	State           State
 	Producer        Producer
 	TimeoutMs       int32
-	StartMs         int64             // of the transaction, or -1
-	Topics          []TopicPartitions // in the transaction; not to be changed
+	StartMs         int64             // when the transaction started, or -1
+	Topics          []TopicPartitions // the partitions in the transaction; must not be modified
 }
 
 func (t *transaction) describe() Description {

@@ -4,7 +4,7 @@ package txn
 type Write struct {
 	ID       string // the transactional id
 	Producer Producer
-	// Version is the transaction version (KIP-890). From 2 on a partition is added to the
-	// transaction by the write itself.
+	// Version is the transaction version (KIP-890). From version 2 on, the client does not send AddPartitionsToTxn: the
+	// broker adds the partition to the transaction when the client first writes to it.
 	Version int16
 }

@@ -12,8 +12,8 @@ const (
 	Available    DeliveryState = 0 // to be delivered, for the first time or again
 	Acquired     DeliveryState = 1 // locked for a member; never stored
 	Acknowledged DeliveryState = 2
-	Archiving    DeliveryState = 3 // Apache Kafka has yet to write its dead letter; this broker never stores it
-	Archived     DeliveryState = 4 // given up: rejected, delivered too often, or no record at all
+	Archiving    DeliveryState = 3 // only Apache Kafka stores this state: the dead letter is not written yet
+	Archived     DeliveryState = 4 // not delivered again: rejected, delivered too often, or the offset has no record
 )
 
 // isFinal reports whether the record is finished: it is never delivered again.
@@ -34,8 +34,8 @@ func (b *Batch) canJoin(next *Batch) bool {
 // NoOffset is the start offset of a State that has none yet.
 const NoOffset int64 = -1
 
-// State is the stored state of a share partition. Offsets from StartOffset on that are in no batch have not been
-// delivered.
+// State is the stored state of a share partition. An offset at or above StartOffset that no batch covers has not been
+// delivered yet.
 type State struct {
 	Epoch       int32 // raised when the offsets are reset
 	StartOffset int64
@@ -45,7 +45,7 @@ type State struct {
 // Write is a change of the stored state.
 type Write struct {
 	StartOffset int64
-	Finished    int32 // how many offsets at or above StartOffset are finished
+	Finished    int32 // the number of offsets at or above StartOffset that are acknowledged or archived
 	Batches     []Batch
 	Dead        []DeadLetters // dead letters to write, if the group has a dead letter queue, before the state is stored
 
