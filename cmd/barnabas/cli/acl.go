@@ -90,7 +90,7 @@ func aclListCommand() *command {
 }
 
 // selection returns filters for the resources and principals that the flags name. If they name none, it matches all ACLs.
-// A pattern type counts without a resource too.
+// --resource-pattern-type restricts the result even if no resource is named.
 func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
 	var filters []acl.Filter
 	for _, pattern := range o.patterns(p) {

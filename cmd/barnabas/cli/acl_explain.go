@@ -101,7 +101,8 @@ func parseResource(text string) (acl.Resource, error) {
 	return acl.Resource{Type: t, Name: name}, nil
 }
 
-// authorizerSettings are the settings that take precedence over the ACLs, as far as they are known.
+// authorizerSettings holds the broker settings that affect authorization besides the ACLs, such as super.users. A setting
+// that could not be read has its default value.
 type authorizerSettings struct {
 	options acl.Options
 	notes   []string // notes for the user about unreadable or unusual settings

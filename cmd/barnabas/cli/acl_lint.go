@@ -61,7 +61,7 @@ type finding struct {
 	ACL    aclRow  `json:"acl"`
 	Text   string  `json:"text"`
 	Other  *aclRow `json:"other,omitempty"`
-	Delete string  `json:"delete,omitempty"` // the command that would remove it
+	Delete string  `json:"delete,omitempty"` // the command that would delete the ACL
 }
 
 func (e *env) showFindings(found []acl.Finding) error {

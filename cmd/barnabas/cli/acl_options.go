@@ -57,7 +57,7 @@ func operationNames() (names []string) {
 // aclPattern is a resource pattern. When ACLs are listed or deleted, it serves as a filter for resource patterns.
 type aclPattern struct {
 	kind    acl.ResourceType
-	name    *string // nil: any
+	name    *string // nil matches any name
 	pattern acl.PatternType
 }
 
@@ -118,8 +118,8 @@ func (o *aclOptions) patternType(create bool) (acl.PatternType, error) {
 	return p, nil
 }
 
-// patterns returns the resources that the flags name. The names of users, such as User:alice, are
-// used as they are.
+// patterns returns a resource pattern of type p for each resource that the flags name. The name of a user resource keeps its
+// type prefix, as in User:alice.
 func (o *aclOptions) patterns(p acl.PatternType) []aclPattern {
 	var list []aclPattern
 	add := func(kind acl.ResourceType, names []string) {

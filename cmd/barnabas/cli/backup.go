@@ -32,7 +32,7 @@ const manifestName = "backup.json"
 
 // manifest holds the contents of a backup, except for the records.
 type manifest struct {
-	Version  int               `json:"version"` // 1
+	Version  int               `json:"version"` // the version of the backup format; always 1
 	Cluster  string            `json:"cluster"`
 	Time     time.Time         `json:"time"`
 	Settings map[string]string `json:"settings"` // dynamic settings that apply to all brokers
@@ -146,7 +146,7 @@ func (m *manifest) readTopics(ctx context.Context, a *admin, topics kadm.TopicDe
 	if err != nil {
 		return err
 	}
-	settings := map[string]map[string]string{} // by topic; "" is the cluster
+	settings := map[string]map[string]string{} // keyed by topic name; the key "" holds the cluster-wide settings
 	for _, r := range resources {
 		own, source := map[string]string{}, kmsg.ConfigSourceDynamicTopicConfig
 		if r.ResourceType == kmsg.ConfigResourceTypeBroker {
@@ -217,7 +217,7 @@ func (e *env) saveRecords(dir string, t *savedTopic) error {
 	}
 	return writeSynced(filepath.Join(dir, t.File), func(w io.Writer) error {
 		sum := sha256.New()
-		compressed, _ := gzip.NewWriterLevel(io.MultiWriter(w, sum), gzip.BestSpeed) // the level is valid
+		compressed, _ := gzip.NewWriterLevel(io.MultiWriter(w, sum), gzip.BestSpeed) // cannot fail: the level is valid
 		encoder := json.NewEncoder(compressed)
 		o := consumeOptions{topics: []string{t.Name}, fromBeginning: true, tail: -1, max: -1, exit: true, readCommitted: true}
 		t.Records, err = e.consume(o, func(b []byte, r *kgo.Record) ([]byte, error) {
@@ -228,7 +228,7 @@ func (e *env) saveRecords(dir string, t *savedTopic) error {
 			t.Largest = max(t.Largest, bytes)
 			return b, encoder.Encode(newRecordJSON(r))
 		})
-		err = errors.Join(err, e.ctx.Err(), compressed.Close()) // an interrupted reader ends without an error
+		err = errors.Join(err, e.ctx.Err(), compressed.Close()) // consume returns no error when it is interrupted, so check e.ctx too
 		t.SHA256 = hex.EncodeToString(sum.Sum(nil))
 		return err
 	})

@@ -14,20 +14,23 @@ import (
 )
 
 const (
-	// A Balancer looks at the cluster every busyInterval while it has moves to make, and else every idleInterval.
+	// A Balancer checks the cluster every busyInterval while it has replicas to move, and every idleInterval otherwise.
 	busyInterval = 5 * time.Second
 	idleInterval = time.Minute
 )
 
-// Balancer carries out barnabas.balance=auto. It runs in each broker and works in one. It uses the requests and the
-// plans of `barnabas cluster balance` and `drain`, and logs in as the broker does. Its memory is only a cache: another
-// broker that takes over plans again, and counts anew for how long a broker has been gone.
+// Balancer implements barnabas.balance=auto: it moves replicas to balance the brokers, and re-creates the replicas of
+// brokers that stay down. Every broker runs a Balancer, but only the one for which InCharge returns true acts. It uses the
+// same requests and plans as `barnabas cluster balance` and `barnabas cluster drain`, and authenticates with the broker's
+// own credentials. It keeps its state only in memory. A broker that takes over makes a new plan, and restarts the timers
+// that measure how long each broker has been down.
 type Balancer struct {
 	// Config returns the broker's configuration as it is now.
 	Config func() *config.Config
 	// Address is the host and port at which other brokers reach this one.
 	Address string
-	// InCharge reports whether this broker is the one that balances. Two at a time do no harm.
+	// InCharge reports whether this broker is the one that balances. It is harmless if it returns true on two brokers at
+	// once.
 	InCharge func() bool
 	Logger   *slog.Logger
 
@@ -49,7 +52,8 @@ func (b *Balancer) Run(ctx context.Context) {
 	}
 }
 
-// Step looks at the cluster once and begins the next moves. It reports whether there is more to do. Errors are logged.
+// Step reads the state of the cluster once and starts the next reassignments. It reports whether there is more to do. Errors
+// are logged.
 func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 	c := b.Config()
 	if c.Broker().Replication.Balance != "auto" || !b.InCharge() {
@@ -120,7 +124,8 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 		}
 		return false, nil
 	}
-	// Planning can take seconds, and Kafka has no conditional reassignment. So the last thing before it is another look.
+	// Planning can take seconds, and Kafka cannot make a reassignment conditional on the current replicas. So read the state
+	// again just before reassigning, and skip this step if the moves are out of date.
 	later, err := a.state(ctx)
 	if err != nil {
 		return false, err

@@ -6,28 +6,35 @@ import (
 )
 
 const (
-	// planInterval is the time between two plans for the same brokers. Sizes change all the time, and each plan costs copies.
+	// planInterval is the minimum time between two balancing plans while the set of brokers stays the same. Partition sizes
+	// change all the time, so planning more often would keep copying replicas for little gain.
 	planInterval = time.Hour
-	// In one step a broker gets stepPartitions partitions at most, and no further one once it has stepBytes.
+	// One step of the Balancer moves at most stepPartitions partitions to a broker, and adds no more once their total size
+	// has reached stepBytes.
 	stepPartitions = 20
 	stepBytes      = 1 << 30
-	// heldInterval is the time between two warnings that reassignments keep brokers from being replaced.
+	// heldInterval is how often the Balancer warns that running reassignments are delaying the replacement of lost brokers.
 	heldInterval = 10 * time.Minute
 )
 
 // autoPlan decides what a [Balancer] moves. It does no I/O.
 type autoPlan struct {
-	awaySince map[int32]time.Time // of brokers that have replicas and do not serve
-	heldSince time.Time           // since when replacements wait for reassignments without a warning; zero if none wait
+	// awaySince records, for each broker that has replicas but is down, when it was first seen down.
+	awaySince map[int32]time.Time
+	// heldSince is when the replacement of lost brokers started waiting for other reassignments, or when the last warning
+	// about that was logged. It is zero if no replacement is waiting.
+	heldSince time.Time
 
-	// The moves of the last plan that may still be due. A plan is carried out to its end: it exchanges partitions in
-	// pairs, and a new plan after half of a pair could move that half back.
+	// moves holds the moves of the last plan that may not have been made yet. A plan is completed before a new one is made,
+	// because it swaps partitions between brokers in pairs. A new plan made halfway through a swap could undo the first
+	// half.
 	moves   []replicaMove
 	made    time.Time
-	brokers []int32 // those that could get replicas then
+	brokers []int32 // the brokers that could receive replicas when the plan was made
 }
 
-// noteAway notes which brokers are away, and returns those that have been for replaceAfter.
+// noteAway records which brokers have replicas but are down. It returns the brokers that have been down for at least
+// replaceAfter; these count as gone, and their replicas are re-created elsewhere.
 func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Duration) (gone []int32) {
 	away := map[int32]time.Time{}
 	for _, b := range s.Brokers {
@@ -46,7 +53,8 @@ func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Du
 	return gone
 }
 
-// noteHeld notes that replacements wait for reassignments, and reports whether it is time to warn.
+// noteHeld records that the replacement of lost brokers is waiting for other reassignments. It reports whether it is time to
+// warn.
 func (p *autoPlan) noteHeld(now time.Time) (warn bool) {
 	warn = !p.heldSince.IsZero() && now.Sub(p.heldSince) >= heldInterval
 	if warn || p.heldSince.IsZero() {
@@ -55,8 +63,8 @@ func (p *autoPlan) noteHeld(now time.Time) (warn bool) {
 	return warn
 }
 
-// isCopying reports whether a partition is being reassigned, and can get on. A reassignment that waits for a broker
-// must not keep that broker from being replaced.
+// isCopying reports whether a partition is being reassigned and the reassignment can make progress. A reassignment that is
+// stuck on a broker that is down does not count, because it would otherwise block the replacement of that broker.
 func (s *clusterState) isCopying(p *clusterPartition) bool {
 	behind := without(p.Replicas, p.ISR)
 	return p.Moving && s.isLive(p.Leader) && (len(behind) == 0 || slices.ContainsFunc(behind, s.isLive))
@@ -72,8 +80,8 @@ func (s *clusterState) receivers() (ids []int32) {
 	return ids
 }
 
-// wantsBalance reports whether it is time to balance. A cluster in which a replica is missing needs its disks and
-// its network for that one.
+// wantsBalance reports whether it is time to balance. It returns false while a broker is down, a replica is out of sync or a
+// reassignment is running, so that balancing does not take disk and network bandwidth from replicas that are catching up.
 func (p *autoPlan) wantsBalance(s *clusterState, now time.Time) bool {
 	if len(p.awaySince) > 0 || slices.ContainsFunc(s.Partitions, func(t clusterPartition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
 		return false
@@ -81,12 +89,13 @@ func (p *autoPlan) wantsBalance(s *clusterState, now time.Time) bool {
 	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, s.receivers())
 }
 
-// needsPlan reports whether there is no plan for these brokers.
+// needsPlan reports whether a new plan is needed: the last plan has no moves left, or the set of brokers that may receive
+// replicas has changed.
 func (p *autoPlan) needsPlan(s *clusterState) bool {
 	return len(p.moves) == 0 || !slices.Equal(p.brokers, s.receivers())
 }
 
-// balance returns the moves that are still due. It makes a new plan if it needs one.
+// balance returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
 func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 	if p.needsPlan(s) {
 		plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
@@ -94,7 +103,8 @@ func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 		plan.balanceLeaders()
 		p.moves, p.made, p.brokers = plan.moves(), now, s.receivers()
 	}
-	// A partition with other replicas than before has been moved, by this plan or by an operator.
+	// Drop the move of a partition that was deleted or whose replicas have changed since the plan was made. In the second
+	// case, either this plan or an operator has already moved it.
 	p.moves = slices.DeleteFunc(p.moves, func(m replicaMove) bool {
 		t, known := s.find(m.Topic, m.Partition)
 		return !known || !slices.Equal(t.Replicas, m.From)
@@ -102,8 +112,9 @@ func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 	return p.moves
 }
 
-// isOutdated reports whether moves that were planned from s must not begin in the later state: a reassignment has begun, one of
-// their partitions has changed, or other brokers may get replicas.
+// isOutdated reports whether the moves, which were planned from the state s, are no longer valid in the newer state later.
+// That is the case if a reassignment has started, if a partition in moves has different replicas, or if the set of brokers
+// that may receive replicas has changed.
 func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool {
 	hasBegun := func(t clusterPartition) bool {
 		before, known := s.find(t.Topic, t.Partition)
@@ -116,9 +127,10 @@ func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool
 	return !slices.Equal(s.receivers(), later.receivers()) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
 }
 
-// replacements returns the moves that give other brokers the replicas of those that are gone. A partition without a
-// leader stays as it is, because only a broker that is gone has its records. room is as for nextMoves. A broker without room
-// for a replica is chosen only if no other has room, and nextMoves then holds the move back.
+// replacements returns the moves that re-create the replicas of the brokers in gone on other brokers. It skips partitions
+// without a live leader, because there is no broker to copy their records from. room holds the free bytes of each data
+// directory, by broker. A broker with too little space for a replica is chosen only if no broker has enough; nextMoves does
+// not start such a move.
 func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []replicaMove {
 	plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
 	_, copying, held := s.usage()
@@ -126,7 +138,7 @@ func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []repl
 		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && leavesAFifth(room[id], held[id], copying[id]+plan.gets[id]+t.Size)
 	}
 	for _, id := range gone {
-		plan.drain(id) // a replica for which no broker is left stays
+		plan.drain(id) // a replica stays where it is if no other broker can take it
 	}
 	return slices.DeleteFunc(plan.moves(), func(m replicaMove) bool {
 		t, _ := s.find(m.Topic, m.Partition)
@@ -134,7 +146,8 @@ func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []repl
 	})
 }
 
-// usage returns, by broker, how many partitions it copies for reassignments, their bytes, and the bytes of its other replicas.
+// usage returns three maps keyed by broker id: the number of partitions that the broker is copying for reassignments, the
+// total size of these partitions, and the total size of the broker's other replicas.
 func (s *clusterState) usage() (partitions map[int32]int, bytes, held map[int32]int64) {
 	partitions, bytes, held = map[int32]int{}, map[int32]int64{}, map[int32]int64{}
 	for _, t := range s.Partitions {
@@ -150,16 +163,18 @@ func (s *clusterState) usage() (partitions map[int32]int, bytes, held map[int32]
 	return partitions, bytes, held
 }
 
-// leavesAFifth reports whether a broker that holds some bytes and gets more keeps a fifth of its space free. room has the free
-// bytes of its data directories, and is not empty.
+// leavesAFifth reports whether a broker would still have a fifth of its space free after receiving more replicas. The
+// argument held is the size of its current replicas, and gets is the size of the new ones. room holds the free bytes of each
+// of its data directories, and must not be empty.
 func leavesAFifth(room []int64, held, gets int64) bool {
 	return slices.Min(room)*int64(len(room))-gets >= (held+gets)/4
 }
 
-// nextMoves chooses the moves of one step. room has the free bytes of each data directory. The fullest one counts, because a
-// broker chooses the directory of a replica without knowing its size. No broker gets more than half of that, nor anything
-// that leaves less than a fifth of its space free. Nothing is copied from or to a broker that has not told its sizes.
-// Copies that are under way count as part of the step, and their partitions are not moved.
+// nextMoves selects the moves to start in this step. room holds the free bytes of each data directory, by broker. The limits
+// are based on a broker's fullest directory, because the broker picks the directory for a new replica without knowing the
+// replica's size. A broker receives at most half of the free space of that directory, and must keep a fifth of its space
+// free. Nothing is copied from or to a broker that has not reported its disk usage. Copies that are already running count
+// toward the limits, and their partitions are not moved again.
 func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
 	partitions, bytes, held := s.usage()
 	for _, m := range moves {

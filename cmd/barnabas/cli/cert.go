@@ -282,7 +282,7 @@ func certClientCommand() *command {
 type certificateShown struct {
 	Alias   string   `json:"alias"`
 	Key     bool     `json:"key"`
-	Subject string   `json:"subject"` // as the broker's principal mapping sees it
+	Subject string   `json:"subject"` // in the form that ssl.principal.mapping.rules are matched against
 	Issuer  string   `json:"issuer"`
 	Hosts   []string `json:"hosts"`
 	Expires string   `json:"expires"`

@@ -36,7 +36,7 @@ type env struct {
 	stderr io.Writer
 	getenv func(string) string
 
-	bootstrap     string // if empty, the client's properties apply, and then defaultBootstrap
+	bootstrap     string // --bootstrap-server; if empty, bootstrap.servers from the properties is used, or else defaultBootstrap
 	commandConfig string // a file of a Kafka client's properties
 	properties    []string
 	asNode        string // --as-node: the server.properties (or "env") of a broker whose credentials to use
@@ -45,7 +45,7 @@ type env struct {
 	timeout       time.Duration
 
 	lines *bufio.Reader      // reads the answers to prompts from stdin
-	conf  *clientconf.Client // made when it is first needed
+	conf  *clientconf.Client // the connection settings; loaded on first use
 }
 
 // Streams connect a command to its process: the standard streams and the environment variables.

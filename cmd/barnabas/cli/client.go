@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// client returns the settings for connections, from the command line, the file that it names, and the environment.
+// client returns the connection settings. They come from the command line, the --command-config file and the environment.
 func (e *env) client() (*clientconf.Client, error) {
 	if e.conf != nil {
 		return e.conf, nil
@@ -49,7 +49,7 @@ func (e *env) client() (*clientconf.Client, error) {
 	return c, nil
 }
 
-// nodeClient returns the settings with which the broker of --as-node connects to the others.
+// nodeClient returns the settings that the broker named by --as-node uses to connect to other brokers.
 func (e *env) nodeClient() (*clientconf.Client, error) {
 	o := config.Options{File: e.asNode, Environ: os.Environ(), SecureListeners: true}
 	if e.asNode == "env" {

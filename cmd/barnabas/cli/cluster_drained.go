@@ -46,8 +46,8 @@ func (a *admin) drained(ctx context.Context, newest kmsg.Requestor) (ids []int32
 	return ids, true, refusedConfigs(resources)
 }
 
-// remember adds brokers to the list of drained ones that the cluster keeps, or removes them from it. It returns false if the cluster
-// cannot keep such a list.
+// remember adds brokers to the cluster's list of drained brokers, or removes them from it, depending on op. It returns false
+// if the cluster cannot keep such a list.
 func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, ids []int32) (bool, error) {
 	items := make([]string, len(ids))
 	for i, id := range ids {

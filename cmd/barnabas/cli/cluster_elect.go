@@ -20,7 +20,7 @@ const (
 type election struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	From      int32  `json:"from"` // -1: none
+	From      int32  `json:"from"` // the current leader, or -1 if there is none
 	To        int32  `json:"to"`
 }
 

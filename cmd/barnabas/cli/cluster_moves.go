@@ -24,7 +24,7 @@ type reassignment struct {
 type mover struct {
 	execute bool
 	wait    time.Duration
-	rate    *int64 // bytes per second; nil: the limit of the cluster stays as it is
+	rate    *int64 // bytes per second; nil leaves the cluster's current limit unchanged
 }
 
 func (m *mover) flags(f *flagSet) {
@@ -56,7 +56,7 @@ type replicaTask struct {
 	drains []int32
 	// The returns field is true if all drained brokers are to get replicas again.
 	returns bool
-	// byLoad is true if plan needs the loads of partitions.
+	// byLoad is true if the function plan needs each partition's load: the bytes recently written to it.
 	byLoad bool
 }
 

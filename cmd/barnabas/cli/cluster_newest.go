@@ -52,8 +52,8 @@ func (a *admin) close() {
 	}
 }
 
-// newestTopics lists all topics, as the broker with the newest metadata has them. If this user may not read the state of
-// the metadata quorum, any broker may answer.
+// newestTopics lists all topics, by querying the broker with the newest metadata. If this user may not read the state of the
+// metadata quorum, any broker may answer.
 func (a *admin) newestTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	quorum, err := a.quorum(ctx)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {

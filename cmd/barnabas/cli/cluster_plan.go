@@ -85,7 +85,7 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 // planWriter writes the directory of a plan.
 type planWriter struct {
 	nodePlan
-	dir   string // absolute
+	dir   string // the absolute path of the output directory
 	shown string // dir as the user spelled it, for messages
 	ca    *tlsconf.DevCA
 
@@ -304,9 +304,9 @@ func addressesOf(nodes []plannedNode) string {
 
 // planSteps holds the shell commands that the user runs next, from copying the files to producing a first record.
 type planSteps struct {
-	Copy    []string `json:"copy"`    // on this machine
-	Machine []string `json:"machine"` // on each machine of the cluster
-	Use     []string `json:"use"`     // on this machine
+	Copy    []string `json:"copy"`    // commands to run first, on this machine
+	Machine []string `json:"machine"` // commands to run on each machine of the cluster
+	Use     []string `json:"use"`     // commands to run last, on this machine
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)

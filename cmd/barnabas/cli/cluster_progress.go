@@ -11,8 +11,8 @@ import (
 // reassignmentRateKey limits how fast each broker copies the replicas that reassignments give it.
 const reassignmentRateKey = "barnabas.reassignment.bytes.per.second"
 
-// limitRate sets the cluster's limit for reassignments. It holds until it is changed, so an interrupted command leaves
-// nothing to clean up.
+// limitRate sets the cluster-wide rate limit for reassignments. The limit is meant to stay in effect after the command ends,
+// so an interrupted command leaves nothing to clean up.
 func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 	value := number(bytesPerSecond)
 	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, reassignmentRateKey, &value}}, false)

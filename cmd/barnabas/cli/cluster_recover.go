@@ -72,11 +72,12 @@ type recovery struct {
 	ClusterID string     `json:"clusterId"`
 	Term      uint64     `json:"term"`
 	Entry     uint64     `json:"entry"`
-	Newest    *time.Time `json:"newest,omitempty"` // when the newest entry was made
+	Newest    *time.Time `json:"newest,omitempty"` // when the newest entry of the metadata log was written
 	Voters    []int32    `json:"voters"`
 	Topics    int        `json:"topics"`
-	// Leads counts the partitions that this node can lead immediately. Waiting counts the partitions that need one of the
-	// brokers in WaitFor.
+	// Leads counts the partitions that this node can lead immediately. Waiting counts the partitions whose ISR does not
+	// include this node. Each of these stays offline until one of its in-sync replicas, whose brokers WaitFor lists, comes
+	// back.
 	Leads   int     `json:"leads"`
 	Waiting int     `json:"waiting"`
 	WaitFor []int32 `json:"waitFor"`

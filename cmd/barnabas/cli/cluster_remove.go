@@ -16,16 +16,16 @@ import (
 // removePlan describes what has to be done to remove a node from the cluster.
 type removePlan struct {
 	Broker     int32 `json:"broker"`
-	Registered bool  `json:"registered"` // it is a broker that the cluster knows
-	Votes      bool  `json:"votes"`      // it is a voter of the metadata quorum
+	Registered bool  `json:"registered"` // the node is registered as a broker
+	Votes      bool  `json:"votes"`      // the node is a voter in the metadata quorum
 	VotersLeft int   `json:"votersLeft"`
 	Done       bool  `json:"done"`
 	// KeepsVote is true if the node is no longer a broker, but still runs as a controller and votes.
 	KeepsVote bool `json:"keepsVote,omitempty"`
 
 	directory [16]byte // directory id of the voter
-	address   string   // of the broker
-	drained   bool     // it is on the cluster's list of drained brokers
+	address   string   // the broker's host and port
+	drained   bool     // the broker is on the cluster's list of drained brokers
 }
 
 // remove plans the removal of a node, which must have been drained and stopped.

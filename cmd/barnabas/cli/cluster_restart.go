@@ -15,13 +15,13 @@ type restartVerdict struct {
 	CanRestart bool  `json:"canRestart"` // Invariant: true if and only if Reasons is empty
 	// Reasons lists the obstacles that go away by themselves, so that waiting helps.
 	Reasons []string `json:"reasons"`
-	// Meanwhile lists what does not work while the broker is down. Waiting does not change
-	// that, so it is no obstacle.
+	// Meanwhile lists what does not work while the broker is down. Waiting would not help with these, so they do not block
+	// the restart.
 	Meanwhile []string `json:"meanwhile"`
 }
 
-// restart decides whether a broker can be restarted now. It cannot if the restart would make
-// something unavailable that stays available once all replicas and voters are in sync.
+// restart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the
+// metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that.
 func (s *clusterState) restart(id int32) restartVerdict {
 	v := restartVerdict{Broker: id, Reasons: []string{}, Meanwhile: []string{}}
 	if s.isLive(id) {
@@ -164,7 +164,8 @@ func clusterCanRestartCommand() *command {
 	}
 }
 
-// nodeOr returns the broker that the first argument names, or else the node of --as-node.
+// nodeOr returns the broker id given as the first argument or, if there is no argument, the id of the node that --as-node
+// names.
 func (e *env) nodeOr(args []string) (int32, error) {
 	if len(args) > 0 {
 		return brokerID(args[0])

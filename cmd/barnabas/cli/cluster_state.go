@@ -16,7 +16,7 @@ type clusterState struct {
 	ID         string
 	Brokers    []clusterBroker // sorted by id
 	Partitions []clusterPartition
-	Quorum     *clusterQuorum // nil if there is none: metadata in ZooKeeper
+	Quorum     *clusterQuorum // nil if the cluster keeps its metadata in ZooKeeper
 	Drained    []int32        // brokers emptied by `cluster drain`; they get replicas only if a command names them
 	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
 	// authorized.
@@ -31,34 +31,34 @@ type clusterBroker struct {
 	ID      int32
 	Rack    string
 	Address string // "" if the broker appears only in replica lists
-	Live    bool   // it is not fenced, and it answers requests
+	Live    bool   // the broker is not fenced and answers requests
 }
 
 // clusterPartition is the state of a partition that is needed to plan reassignments.
 type clusterPartition struct {
 	Topic     string
 	Partition int32
-	Leader    int32   // -1: none
+	Leader    int32   // -1 if there is no leader
 	Replicas  []int32 // during a reassignment, the target replicas
 	ISR       []int32
-	Moving    bool    // it is being reassigned
+	Moving    bool    // the partition is being reassigned
 	Origin    []int32 // during a reassignment, the original replicas
-	Offline   bool    // its leader has no log for it; see findOffline
+	Offline   bool    // the leader cannot access the partition's log; see findOffline
 	MinISR    int     // min.insync.replicas, or the number of replicas if that is less
-	Size      int64   // bytes of its largest replica; 0 before setSizes
-	Load      int64   // bytes written to it in the last loadWindow; 0 before setLoads
+	Size      int64   // size of the largest replica in bytes; 0 until setSizes is called
+	Load      int64   // bytes written to the partition in the last loadWindow; 0 until setLoads is called
 }
 
 // clusterQuorum describes the Raft quorum that stores the metadata.
 type clusterQuorum struct {
-	Leader int32 // -1: none
+	Leader int32 // -1 if there is no leader
 	Voters []quorumVoter
 }
 
 type quorumVoter struct {
 	ID          int32
 	DirectoryID [16]byte
-	InSync      bool // it has caught up with the metadata log within the last voterLag
+	InSync      bool // the voter has caught up with the metadata log within the last voterLag
 }
 
 // voterLag is how long a voter counts as in sync after it last had the whole log. Apache's voters fetch twice a second.
@@ -188,8 +188,9 @@ func apiVersionsRequest() *kmsg.ApiVersionsRequest {
 
 // partitions reads all partitions.
 func (a *admin) partitions(ctx context.Context, newest kmsg.Requestor) (clusterID string, all []clusterPartition, err error) {
-	// Reassignments are listed before and after the topics. Otherwise one that ends in between would leave a partition that
-	// seems to keep both its old and its new replicas.
+	// Reassignments are listed before and after the topics. With only one listing, a reassignment that starts or ends
+	// between the two requests could be missed, and its partition would seem to have both the old and the new replicas
+	// permanently.
 	targets, err := a.reassignments(ctx, newest)
 	if err != nil {
 		return "", nil, failed(err, "cannot list reassignments")

@@ -8,13 +8,15 @@ import (
 
 // command is a node in the tree of commands. It has either subcommands or a run function.
 type command struct {
-	name     string
-	args     string // its positional arguments, as help shows them
-	summary  string
-	detail   string // extra text for the command's help; may be empty
-	minArgs  int
-	maxArgs  int      // -1: any number
-	complete []string // what each positional argument is: "topic", "group", or words split by "|"; the last repeats
+	name    string
+	args    string // its positional arguments, as help shows them
+	summary string
+	detail  string // extra text for the command's help; may be empty
+	minArgs int
+	maxArgs int // -1: any number
+	// complete gives the shell completions of each positional argument: "topic" or "group" for names from the cluster, or a
+	// list of words separated by "|". The last entry also applies to all further arguments.
+	complete []string
 	flags    func(*flagSet)
 	run      func(*env, []string) error
 	sub      []*command
@@ -22,7 +24,7 @@ type command struct {
 
 var (
 	errHelp        = errors.New("help")
-	errSilentUsage = errors.New("usage") // already explained
+	errSilentUsage = errors.New("usage") // causes exit code 2; the usage has already been printed
 	errFound       = errors.New("found") // causes exit code 4; the findings have already been printed
 	errShown       = errors.New("shown") // an error that has been printed
 )

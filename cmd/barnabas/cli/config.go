@@ -62,7 +62,7 @@ func describeResource(kind kmsg.ConfigResourceType, name string) string {
 // configEntry is one setting as describe shows it.
 type configEntry struct {
 	Name          string          `json:"name"`
-	Value         *string         `json:"value"` // null: sensitive, or none
+	Value         *string         `json:"value"` // null if the value is sensitive or not set
 	Source        string          `json:"source"`
 	ReadOnly      bool            `json:"readOnly"`
 	Sensitive     bool            `json:"sensitive"`
@@ -115,7 +115,8 @@ func configDescribeCommand() *command {
 				slices.SortFunc(entries, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
 				var errs []error
 				for _, key := range keys {
-					// For the default of all brokers the cluster returns only the keys that are set.
+					// For the cluster-wide broker defaults, the response contains only the keys that are set, so a missing
+					// key is not an error there.
 					if !slices.ContainsFunc(entries, func(c configEntry) bool { return c.Name == key }) && (kind != kmsg.ConfigResourceTypeBroker || name != "") {
 						errs = append(errs, &failure{what: fmt.Sprintf("%s has no setting %s", describeResource(kind, name), key)})
 					}

@@ -14,7 +14,7 @@ Durations and sizes may have units: retention.ms=7d, segment.ms=1h30m, segment.b
 // configUnits maps the suffix of a setting's name, such as .ms, to the unit of its value.
 var configUnits = []struct {
 	suffix, name string
-	unit         time.Duration // 0: bytes
+	unit         time.Duration // 0 if the value is a size in bytes
 }{
 	{".ms", "milliseconds", time.Millisecond}, {".seconds", "seconds", time.Second}, {".minutes", "minutes", time.Minute},
 	{".hours", "hours", time.Hour}, {".bytes", "bytes", 0},

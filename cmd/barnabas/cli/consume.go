@@ -25,8 +25,8 @@ type consumeOptions struct {
 	fromBeginning bool
 	offset        *int64 // if negative, counts back from the end; nil if not given
 	since         string
-	tail          int64 // -1: off
-	max           int64 // -1: no limit
+	tail          int64 // start this many records before the end of each partition; -1 if not given
+	max           int64 // stop after this many records; -1 for no limit
 	exit          bool  // stop at the end of the partitions
 	wait          time.Duration
 	readCommitted bool

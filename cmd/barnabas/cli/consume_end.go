@@ -11,7 +11,7 @@ import (
 // remainder is the part of a partition that a reader with --exit has yet to read.
 type remainder struct {
 	topicID   [16]byte
-	next, end int64 // offsets
+	next, end int64 // the next offset to read, and the offset at which to stop
 	err       error // error of the last fetch by skipEmpty, or nil
 }
 
@@ -89,7 +89,8 @@ func (c *consumer) skipEmptyAt(ctx context.Context, leader int32, keys []partiti
 				continue
 			}
 			if len(p.RecordBatches) == 0 {
-				// Check the offsets too, because a new leader's high watermark may still be behind.
+				// An empty response proves that no records remain only if the high watermark has reached the end of the
+				// range. A new leader's high watermark may still be lower.
 				if p.HighWatermark >= left.end && (!c.o.readCommitted || resp.Version < 4 || p.LastStableOffset >= left.end) {
 					empty = append(empty, key)
 				}

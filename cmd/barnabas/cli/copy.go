@@ -28,7 +28,7 @@ type copying struct {
 	max              int64 // copy at most this many of the newest records per partition; -1: all
 	masks            *masks
 	groups, appendTo bool
-	replicas         int16 // of new topics; -1: the cluster's default
+	replicas         int16 // replication factor of new topics; -1 for the target cluster's default
 }
 
 // copiedTopic is a row of the result.
@@ -178,8 +178,9 @@ func chooseTopics(all kadm.TopicDetails, patterns []string) ([]string, error) {
 	return names, nil
 }
 
-// mayWrite returns an error if a topic of the target cannot take the records of one with so many partitions. there is
-// empty if the target has no such topic. The error names the command, and gives advice if the topic has records.
+// mayWrite checks that a topic in the target cluster can receive the copy: it must have the given number of partitions and,
+// without --append, no records. The argument there describes the target topic, and is the zero value if that topic does not
+// exist yet. The arguments command and advice are used in the error message.
 func (c *copying) mayWrite(ctx context.Context, there kadm.TopicDetail, partitions int, command, advice string) error {
 	if there.Topic == "" {
 		return nil
@@ -227,7 +228,7 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 			}
 			return b, send(r)
 		})
-		return cmp.Or(err, c.from.ctx.Err()) // an interrupted reader ends without an error
+		return cmp.Or(err, c.from.ctx.Err()) // consume returns no error when it is interrupted
 	})
 	if err == nil && c.groups {
 		row.Groups, err = c.commit(t.Topic, followers)
@@ -237,8 +238,8 @@ func (c *copying) topic(t kadm.TopicDetail, exists bool) (row copiedTopic, err e
 
 // write calls the function read, and produces each record that read passes to send to the topic in the target cluster. The
 // argument followers holds the positions of consumer groups; write fills in the target offset of each. For each partition,
-// the result own is the first offset that does not hold one of these records. ctx applies only to the requests made before
-// the first record.
+// the result own is the first offset in the target that this call did not write. It is lower than the log end offset if
+// another producer has written to the partition too. ctx applies only to the requests made before the first record.
 func (c *copying) write(ctx context.Context, topic string, followers positions, read func(send func(*kgo.Record) error) error) (own map[int32]int64, err error) {
 	batch, err := c.batchBytes(ctx, topic)
 	if err != nil {
@@ -260,7 +261,8 @@ func (c *copying) write(ctx context.Context, topic string, followers positions, 
 	}
 	err = read(func(r *kgo.Record) error {
 		groups := followers.upTo(r.Partition, r.Offset)
-		// The delivery timeout of the library counts from the timestamp of a record, so it would refuse all old ones.
+		// Use a context as the timeout. The client library measures its own delivery timeout from a record's timestamp, so
+		// it would immediately fail every old record.
 		limited, cancel := context.WithTimeout(c.to.ctx, max(c.to.timeout, patienceOfCopy))
 		producer.Produce(limited, &kgo.Record{Topic: topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, func(written *kgo.Record, err error) {
 			cancel()
@@ -317,7 +319,7 @@ func (a *admin) topicSettings(ctx context.Context, topic string) ([]kmsg.Describ
 
 // batchBytes returns the size of the largest batch that the topic in the target cluster accepts.
 func (c *copying) batchBytes(ctx context.Context, topic string) (int32, error) {
-	const most = 100 << 20 // what the client library can send
+	const most = 100 << 20 // the largest batch that the client library can send
 	for try := 0; ; try++ {
 		configs, err := c.target.topicSettings(ctx, topic)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) && try < 100 { // the broker that answers does not know the new topic yet
@@ -339,15 +341,15 @@ func (c *copying) batchBytes(ctx context.Context, topic string) (int32, error) {
 type position struct {
 	group     string
 	partition int32
-	at        int64 // in the source
-	to        int64 // in the copy; -1: not known yet
+	at        int64 // the committed offset in the source cluster; -1 once upTo has returned this position
+	to        int64 // the corresponding offset in the target cluster; -1 if not known yet
 }
 
 // positions holds the positions of all groups in one topic.
 type positions []*position
 
-// upTo returns the positions whose next record is the source record at offset. It marks them, so that each position is
-// returned only once.
+// upTo returns the positions in the partition that are at or before the source offset and have not been returned yet. When
+// it is called for each copied record in order, these are the groups that will resume at that record.
 func (all positions) upTo(partition int32, offset int64) (found positions) {
 	for _, p := range all {
 		if p.partition == partition && p.at >= 0 && p.at <= offset {

@@ -1,14 +1,13 @@
-// Package cli is the administrator's half of the barnabas program: topic, group, config,
-// produce, consume, cluster, and Apache Kafka's own tools under their own names.
+// Package cli implements the administration commands of the barnabas program: topic, group, config, produce, consume,
+// cluster, and Apache Kafka's own tools under their own names.
 //
 // A [command] is a node of a tree that is built when it is needed; help, completion and
 // dispatch all read the tree. A call builds one [env], opens at most one client, and
 // returns an exit code. Results are plain structs, shown as a table or as JSON; what went
 // wrong is a [failure], which says what, why and what to do about it.
 //
-// The package speaks to any Kafka cluster through franz-go and uses no code of our broker. There
-// are two exceptions: the rules of ACLs (package acl), which are the same on every Kafka, and
-// `cluster recover`, which works on the files of a stopped node. The connection is configured
-// with the properties of a Kafka client (package clientconf). The package keeps no state and does
-// nothing when the program starts, so that it costs a broker nothing.
+// The package speaks to any Kafka cluster through franz-go and uses no code of our broker. There are two exceptions: the
+// rules of ACLs (package acl), which are the same on every Kafka, and `cluster recover`, which works on the files of a
+// stopped node. The connection is configured with the properties of a Kafka client (package clientconf). The package has no
+// global state and does no work at program start, so it adds no overhead when the program runs as a broker.
 package cli

@@ -24,9 +24,9 @@ type flagDef struct {
 	value    string // placeholder of its value; "" for a switch
 	usage    string
 	global   bool
-	given    bool // parse has found it
+	given    bool // the flag was given on the command line
 	set      func(string) error
-	complete string // as in command.complete
+	complete string // the shell completions of the value; see command.complete
 }
 
 func (d *flagDef) spelled() string {

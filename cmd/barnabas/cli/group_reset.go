@@ -117,7 +117,7 @@ func durationAgo(s string, now time.Time) (time.Time, error) {
 type resetOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	From      int64  `json:"from"` // -1: none was committed
+	From      int64  `json:"from"` // the old committed offset, or -1 if there was none
 	Offset    int64  `json:"offset"`
 	note      string
 }

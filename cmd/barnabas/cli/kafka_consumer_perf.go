@@ -116,7 +116,7 @@ type consumerPerf struct {
 	timeout, interval time.Duration
 
 	mu              sync.Mutex
-	partitions      int           // how many are assigned to this member
+	partitions      int           // the number of partitions assigned to this member
 	without         time.Time     // start of the current period without partitions
 	joining, window time.Duration // time spent without partitions: in total, and since the last report
 }

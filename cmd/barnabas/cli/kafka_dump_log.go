@@ -24,7 +24,8 @@ type kafkaDumpLog struct {
 	decode                                      recordDecoder // nil: keys and values are printed as they are
 
 	out *bufio.Writer
-	// mismatches holds the lines printed at the end, for offset indexes, time indexes and non-consecutive offsets.
+	// mismatches holds the inconsistencies to print at the end, by kind: 0 for offset indexes, 1 for time indexes and 2 for
+	// non-consecutive offsets.
 	mismatches [3][]string
 }
 

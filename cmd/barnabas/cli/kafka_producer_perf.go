@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// producerPerf are the options of kafka-producer-perf-test.
+// producerPerf holds the options of kafka-producer-perf-test.
 type producerPerf struct {
 	topic           string
 	records         int64
@@ -294,21 +294,21 @@ func (o *producerPerf) payload(b []byte, i int64, random *rand.Rand) []byte {
 	return b
 }
 
-// perfStats are the latencies of the producer test.
+// perfStats collects and reports the throughput and latency of the producer test.
 type perfStats struct {
 	out   io.Writer
 	began time.Time
 	every int64 // sampling interval: one latency is kept per this many records
 
 	mu          sync.Mutex
-	kept        []int32 // milliseconds
+	kept        []int32 // the sampled latencies, in milliseconds
 	all, window perfSums
 	lastReport  time.Time
 }
 
 type perfSums struct {
 	count, bytes int64
-	sum, most    int64 // milliseconds
+	sum, most    int64 // the total and the maximum latency, in milliseconds
 }
 
 func (s *perfSums) add(ms, size int64) {

@@ -16,7 +16,7 @@ type plannedNode struct {
 	Host  string `json:"host"`
 	Port  int    `json:"port"`
 	Rack  string `json:"rack,omitempty"`
-	Votes bool   `json:"votes"` // it is a controller too
+	Votes bool   `json:"votes"` // the node is also a controller, and votes in the metadata quorum
 }
 
 // nodePlan holds the inputs from which the configurations of all nodes are generated. It does no I/O.
@@ -24,7 +24,7 @@ type nodePlan struct {
 	voters  []string // controller.quorum.voters
 	size    int      // how many brokers the cluster has
 	secure  bool
-	common  string // properties that are the same on all nodes, and secret
+	common  string // the secret properties that all nodes share
 	logDirs string
 }
 

@@ -23,7 +23,7 @@ type produceOptions struct {
 	key          string
 	hasKey       bool
 	headers      [][2]string
-	partition    int32 // -1: by key
+	partition    int32 // the partition to write to; -1 chooses it by key
 	codec        string
 	acks         string
 	json         bool
@@ -31,7 +31,7 @@ type produceOptions struct {
 	file         string
 	repeatable   bool // disables idempotence, so a retry may write a record twice
 	timestampMs  int64
-	zeroEnds     bool // a zero byte ends a record, not a newline
+	zeroEnds     bool // records end with a zero byte instead of a newline
 	asJava       bool // strip a carriage return before the newline, as Java does
 	keyOptional  bool // a line without keySeparator is a value without a key, not an error
 	schemas      schemaWriter
@@ -123,7 +123,7 @@ func (e *env) produced() func(*kgo.Record) {
 func (o *produceOptions) clientOptions(timeout time.Duration) ([]kgo.Opt, error) {
 	opts := []kgo.Opt{
 		kgo.DefaultProduceTopic(o.topic),
-		kgo.AllowAutoTopicCreation(), // the broker decides whether to create it, as with Kafka's producer
+		kgo.AllowAutoTopicCreation(), // the broker decides whether to create the topic, as with Kafka's producer
 		kgo.UnknownTopicRetries(20),
 		// Lingering is not needed: records that arrive while a request is in flight are batched into the next request.
 		kgo.ProducerLinger(0),

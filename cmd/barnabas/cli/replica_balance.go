@@ -5,28 +5,30 @@ import (
 	"slices"
 )
 
-// balancer moves replicas until brokers have even shares. It has four aims, one after the other, and a later one never undoes an
-// earlier one:
+// balancer plans replica moves that give all brokers an equal share. It works toward four goals in order, and a later goal
+// never undoes an earlier one:
 //
-//  1. Each topic has about as many replicas on each broker, so that its load is spread.
-//  2. Brokers have about as many bytes, so that a new one takes its share of the data.
-//  3. Brokers have about as many replicas, whatever their sizes.
-//  4. Brokers have about as much load; see [loadBalancer].
+//  1. Each topic has about the same number of replicas on every broker, so that its load is spread.
+//  2. All brokers store about the same number of bytes, so that a new broker takes its share of the data.
+//  3. All brokers have about the same number of replicas, whatever their sizes.
+//  4. All brokers have about the same write load; see [loadBalancer].
 //
-// Before that, replicas that share a rack move to racks with fewer. No move reduces the number of racks that a partition is in.
+// Before these steps, replicas of a partition that share a rack are moved to racks that have fewer replicas of that
+// partition. No move reduces the number of racks that a partition spans.
 type balancer struct {
 	plan    *replicaPlan
-	brokers []int32 // those that may get replicas
+	brokers []int32 // the brokers that may receive replicas
 	bytes   map[int32]int64
-	mean    int64   // bytes that each of brokers should have
-	slack   int64   // by how much a broker may differ from mean
+	mean    int64   // the average bytes per broker, which is the target for each broker
+	slack   int64   // how many bytes a broker may be above or below mean
 	topics  [][]int // the partitions of each topic, as indexes into plan.partitions
 	topicOf []int   // the topic of each partition, as an index into topics
-	// counts are the replicas of each topic on each broker.
+	// counts[topic][broker] is the number of replicas of the topic on the broker. topic is an index into topics.
 	counts []map[int32]int
 }
 
-// leastSlack is the least slack, in bytes. Logs change their size all the time, so smaller differences are not worth a copy.
+// leastSlack is the minimum of balancer.slack, in bytes. Logs change their size all the time, so smaller differences are not
+// worth a copy.
 const leastSlack = 1 << 20
 
 func newBalancer(p *replicaPlan) *balancer {
@@ -56,7 +58,7 @@ func newBalancer(p *replicaPlan) *balancer {
 	return b
 }
 
-// balanceReplicas moves replicas as [balancer] says.
+// balanceReplicas adds the moves that balance the brokers to the plan. See [balancer] for the goals.
 func (p *replicaPlan) balanceReplicas() {
 	b := newBalancer(p)
 	for i := range p.partitions {
@@ -71,7 +73,8 @@ func (p *replicaPlan) balanceReplicas() {
 	b.evenLoad()
 }
 
-// mayMove reports whether a replica may go from one broker to another.
+// mayMove reports whether the replica of partition i may move from one broker to another. The partition must not be in a
+// reassignment, the destination must not have a replica of it, and the move must not make rack sharing worse.
 func (b *balancer) mayMove(i int, from, to int32) bool {
 	t := &b.plan.partitions[i]
 	return !t.Moving && slices.Contains(t.Replicas, from) && !slices.Contains(t.Replicas, to) &&
@@ -87,9 +90,10 @@ func (b *balancer) move(i int, from, to int32) {
 	b.bytes[to] += t.Size
 }
 
-// spreadOnce moves a replica of a partition to a rack that has at least two fewer of its replicas, and reports whether there was
-// one. Replicas come to share a rack when a broker is replaced while its own rack has no other. Of the possible moves it
-// makes the one that leaves the topic most even.
+// spreadOnce moves one replica of partition i to a rack that has at least two fewer replicas of that partition than the
+// replica's current rack. It reports whether it found such a move. Replicas end up in the same rack when a lost broker is
+// replaced while no other broker in its rack is available. Among the possible moves, spreadOnce prefers the one that leaves
+// the topic most evenly spread.
 func (b *balancer) spreadOnce(i int) bool {
 	t, counts := &b.plan.partitions[i], b.counts[b.topicOf[i]]
 	var best []int // the rank of the best move; higher is better
@@ -116,7 +120,7 @@ func (b *balancer) spreadOnce(i int) bool {
 	return best != nil
 }
 
-// evenTopic moves replicas of a topic until brokers differ by one at most.
+// evenTopic moves replicas of a topic until the numbers of its replicas on any two brokers differ by at most one.
 func (b *balancer) evenTopic(topic int) {
 	counts := b.counts[topic]
 	var replicas int
@@ -128,14 +132,14 @@ func (b *balancer) evenTopic(topic int) {
 	average := size / int64(max(replicas, 1))
 	for moved := true; moved; {
 		moved = false
-		next := map[[2]int32]int{} // by from and to: the first partition that may still be moved
+		next := map[[2]int32]int{} // for each (from, to) pair of brokers, where to resume the search for a partition
 		for b.evenTopicOnce(topic, counts, average, next) {
 			moved = true
 		}
 	}
 }
 
-// choices is how many partitions are compared to find one of a fitting size.
+// choices is how many candidate partitions evenTopicOnce compares to find the one closest to the topic's average size.
 const choices = 16
 
 func (b *balancer) evenTopicOnce(topic int, counts map[int32]int, average int64, next map[[2]int32]int) bool {
@@ -147,7 +151,8 @@ func (b *balancer) evenTopicOnce(topic int, counts map[int32]int, average int64,
 			if counts[from]-counts[to] < 2 {
 				break
 			}
-			// A partition of average size is taken, so that a new broker gets neither all the large ones nor all the small ones.
+			// Choose a partition of about average size, so that a new broker gets neither all the large ones nor all the
+			// small ones.
 			pair, best, found := [2]int32{from, to}, -1, 0
 			for n := next[pair]; n < len(b.topics[topic]) && found < choices; n++ {
 				i := b.topics[topic][n]
@@ -174,7 +179,8 @@ func abs(n int64) int64 { return max(n, -n) }
 
 // evenBytes moves data from brokers that have more than their share to brokers that have less.
 func (b *balancer) evenBytes() {
-	// Each transfer makes two brokers more even, so this would end by itself. The limit only bounds the time.
+	// Each transfer reduces the difference between two brokers, so the loop would end without the limit. The limit only
+	// bounds the running time.
 	for range 20 * len(b.brokers) {
 		if !b.transferOnce() {
 			return
@@ -194,7 +200,7 @@ func (b *balancer) transferOnce() bool {
 				continue
 			}
 			amount := min(over, under)
-			if amount < b.slack { // one of them already has its share: move half of the difference
+			if amount < b.slack { // one of the two brokers already has its share: move half of the difference
 				amount = (over + under) / 2
 			}
 			if b.transfer(from, to, amount) {
@@ -205,8 +211,8 @@ func (b *balancer) transferOnce() bool {
 	return false
 }
 
-// transfer moves about amount bytes from one broker to another. It first moves single replicas, of topics that stay even. If
-// there are none, it exchanges large partitions for smaller ones of the same topic.
+// transfer moves about amount bytes from one broker to another. It first tries to move single replicas, where that keeps
+// their topics evenly spread. If there is no such replica, it exchanges large partitions for smaller ones of the same topic.
 func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
 	var here, there []int
 	for i := range b.plan.partitions {
@@ -218,7 +224,8 @@ func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
 	}
 	size := func(i int) int64 { return b.plan.partitions[i].Size }
 	slices.SortStableFunc(here, func(x, y int) int { return cmp.Compare(size(y), size(x)) })
-	// A move may exceed what is left to be moved by half of it: the remaining difference is then still smaller than before.
+	// A move may be up to 1.5 times the amount that is left to move. It then overshoots, but still leaves a smaller
+	// imbalance than before.
 	fits := func(n, left int64) bool { return n > 0 && n <= left+left/2 }
 	rest := b.slack / 4
 	for _, i := range here {
@@ -241,7 +248,8 @@ func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
 	}
 	for _, i := range here {
 		list := smaller[b.topicOf[i]]
-		// In exchange comes the smallest partition with which not more than amount bytes are moved.
+		// Swap partition i for the smallest partition of the same topic that keeps the net transfer at or below amount
+		// bytes.
 		n, _ := slices.BinarySearchFunc(list, size(i)-amount, func(other int, wanted int64) int { return cmp.Compare(size(other), wanted) })
 		if n == len(list) || amount <= rest || !fits(size(i)-size(list[n]), amount) || size(i)-size(list[n]) < rest {
 			continue
@@ -255,7 +263,8 @@ func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
 	return moved
 }
 
-// evenCounts moves replicas from brokers with many to brokers with few, if that makes neither a topic nor the bytes less even.
+// evenCounts moves replicas from brokers with many replicas to brokers with few. It skips moves that would unbalance a topic
+// or the brokers' disk usage.
 func (b *balancer) evenCounts() {
 	next := map[[2]int32]int{}
 	for b.evenCountsOnce(next) {
@@ -285,8 +294,9 @@ func (b *balancer) evenCountsOnce(next map[[2]int32]int) bool {
 	return false
 }
 
-// balanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any other, in
-// each topic and in total. Then it evens out the load that they lead. A broker that is drained or away becomes no preferred leader.
+// balanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any
+// other, in each topic and in total. Then it evens out the load (bytes recently written) of the partitions that each broker
+// leads. It never makes a broker that is drained or down a preferred leader.
 func (p *replicaPlan) balanceLeaders() {
 	preferred := map[string]map[int32]int{}
 	for i := range p.partitions {
@@ -309,7 +319,7 @@ func (p *replicaPlan) balanceLeaders() {
 			least := slices.MinFunc(candidates, func(a, b int32) int {
 				return cmp.Or(cmp.Compare(inTopic[a], inTopic[b]), cmp.Compare(p.preferred[a], p.preferred[b]))
 			})
-			// A change in one topic never makes another topic less even, so this ends.
+			// The outer loop terminates: each change makes this topic or the totals more even, and makes no topic less even.
 			if d := inTopic[first] - inTopic[least]; d > 1 || d == 1 && p.preferred[first]-p.preferred[least] > 1 {
 				inTopic[first]--
 				inTopic[least]++

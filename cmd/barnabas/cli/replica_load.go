@@ -14,12 +14,13 @@ import (
 const (
 	// The load of a partition is the bytes that producers have written to it in the last loadWindow.
 	loadWindow = time.Hour
-	// leastLoadSlack is the least difference of load between two brokers, in bytes, that is worth a move.
+	// leastLoadSlack is the smallest difference in load between two brokers, in bytes, that is worth a move.
 	leastLoadSlack = 256 << 20
 )
 
-// setLoads estimates the loads of partitions from their sizes and the timestamps of their records. It needs no history, and
-// works on any broker. After an error no partition has a load, because one without an answer would pass for idle.
+// setLoads estimates the loads of partitions from their sizes and the timestamps of their records. It needs no recorded
+// metrics, so it works with any Kafka broker. If the offsets of any partition cannot be read, it sets no loads at all,
+// because that partition would wrongly appear idle.
 func (a *admin) setLoads(ctx context.Context, s *clusterState, now time.Time) error {
 	var topics []string
 	for _, p := range s.Partitions {
@@ -65,19 +66,20 @@ func (a *admin) setLoads(ctx context.Context, s *clusterState, now time.Time) er
 	return nil
 }
 
-// loadBalancer evens out the load of brokers. It does so only by exchanges: a busy broker gives another one a busy partition,
-// and gets a quieter one for it. So the numbers of partitions stay even, in total and in each topic. What is given is a replica
-// or the preferred leadership.
+// loadBalancer evens out the load of brokers. It only makes swaps: a busy broker gives a busy partition to another broker
+// and takes a quieter one in return. The partition counts therefore stay even, in total and for each topic. Depending on the
+// function give, a swap exchanges either replicas or preferred leaderships.
 type loadBalancer struct {
 	plan *replicaPlan
-	load map[int32]int64 // by broker
+	load map[int32]int64 // the load of each broker
 
-	// Partitions are indexes into plan.partitions.
+	// In the functions below, i and j are indexes into plan.partitions. mayGive reports whether partition i can be handed
+	// from one broker to another, and give hands it over.
 	mayGive func(i int, from, to int32) bool
 	give    func(i int, from, to int32)
-	// count is how many partitions of the topic of i a broker has.
+	// count returns how many partitions of the same topic as partition i the broker id has.
 	count func(i int, id int32) int
-	// allows reports whether from may give i and get j. It is nil if it always may.
+	// allows reports whether the two brokers may swap partitions i and j. If it is nil, every swap is allowed.
 	allows func(i, j int, from, to int32) bool
 }
 
@@ -90,7 +92,7 @@ func (b *loadBalancer) even() {
 		mean += b.load[broker.ID] / int64(len(b.plan.brokers))
 	}
 	slack := max(mean/5, leastLoadSlack)
-	var busy []int // only these can move enough load to be worth it
+	var busy []int // the partitions with enough load to be worth moving
 	for i := range b.plan.partitions {
 		if b.plan.partitions[i].Load >= slack/4 {
 			busy = append(busy, i)
@@ -107,13 +109,14 @@ func (b *loadBalancer) even() {
 		}
 		return false
 	}
-	// Each exchange makes two brokers more even, so this would end by itself. The limit only bounds the time.
+	// Each exchange reduces the difference between two brokers, so the loop would end without the limit. The limit only
+	// bounds the running time.
 	for n := 0; n < 20*len(brokers) && once(); n++ {
 	}
 }
 
-// exchange makes the exchange that brings two brokers closest to each other, if it takes at least leastGain bytes off
-// the higher of their loads.
+// exchange swaps the pair of partitions that brings the loads of the two brokers closest together, and reports whether it
+// made a swap. It makes none unless the higher of the two loads falls by at least leastGain bytes.
 func (b *loadBalancer) exchange(busy []int, from, to int32, leastGain int64) bool {
 	partitions, difference := b.plan.partitions, b.load[from]-b.load[to]
 	busy = slices.DeleteFunc(slices.Clone(busy), func(i int) bool { return !b.mayGive(i, from, to) })
@@ -148,8 +151,8 @@ func (b *loadBalancer) exchange(busy []int, from, to int32, leastGain int64) boo
 	return true
 }
 
-// evenLoad exchanges replicas until brokers write about as much. The bytes of a broker stay within the slack, or get no
-// further from the mean.
+// evenLoad swaps replicas until all brokers have about the same write load. A swap is allowed only if the disk usage of each
+// broker stays within b.slack of the mean, or at least gets no further from the mean.
 func (b *balancer) evenLoad() {
 	partitions := b.plan.partitions
 	load := map[int32]int64{}
@@ -170,8 +173,9 @@ func (b *balancer) evenLoad() {
 	}).even()
 }
 
-// evenLedLoad exchanges preferred leaders until brokers lead about as much load. A leader also serves the followers and the
-// consumers of a partition. preferred has, for each topic, how many partitions each broker is the preferred leader of.
+// evenLedLoad swaps preferred leaders until the partitions that each broker leads have about the same total load. This
+// matters because a leader does more work than a follower: it also serves the partition's followers and consumers.
+// preferred[topic][broker] is the number of the topic's partitions that have the broker as their preferred leader.
 func (p *replicaPlan) evenLedLoad(preferred map[string]map[int32]int) {
 	(&loadBalancer{plan: p, load: p.ledLoad(),
 		mayGive: func(i int, from, to int32) bool {
@@ -199,7 +203,8 @@ func (p *replicaPlan) ledLoad() map[int32]int64 {
 	return load
 }
 
-// describeLoad says what a plan does for the load, from ledLoad before and after it. It returns "" if there is no load.
+// describeLoad returns a message that shows how a plan changes the busiest broker's share of the load. Its arguments are the
+// results of ledLoad before and after the plan. It returns "" if there is no load.
 func describeLoad(before, after map[int32]int64) string {
 	var total int64
 	for _, load := range before {

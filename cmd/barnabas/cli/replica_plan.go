@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// replicaMove changes the replica list of a partition. It may only reorder the list, which changes the preferred leader.
+// replicaMove changes the replica list of a partition. Some moves just reorder the list, to change the preferred leader.
 type replicaMove struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
 	To        []int32  `json:"replicas"`
 	From      []int32  `json:"from,omitempty"`
-	LogDirs   []string `json:"log_dirs,omitempty"` // in plans of Apache's tool
+	LogDirs   []string `json:"log_dirs,omitempty"` // set only in plans of kafka-reassign-partitions
 }
 
 // added returns the brokers that get a new replica.
@@ -19,14 +19,14 @@ func (m *replicaMove) added() []int32 { return without(m.To, m.From) }
 
 // replicaPlan changes the replicas of a cluster's partitions, step by step. It does no I/O.
 type replicaPlan struct {
-	brokers    []clusterBroker // live ones that may get replicas
+	brokers    []clusterBroker // the live brokers that may receive replicas
 	racks      map[int32]string
-	partitions []clusterPartition // with their planned replicas
+	partitions []clusterPartition // all partitions, with Replicas as planned so far
 	before     [][]int32          // before[i] holds the current replicas of partitions[i]
 	replicas   map[int32]int      // number of replicas by broker
 	preferred  map[int32]int      // by broker, the number of partitions that prefer it as leader
 	gets       map[int32]int64    // by broker, the bytes of the replicas that replace has given to it
-	// fits reports whether a broker has room for a replica of t. By default every broker has.
+	// fits reports whether a broker has room for a replica of t. The default function always returns true.
 	fits func(t *clusterPartition, id int32) bool
 }
 

@@ -27,7 +27,7 @@ import (
 type restoring struct {
 	copying // only the fields for the target cluster are used
 	dir     *os.Root
-	backup  manifest // reduced to the chosen topics
+	backup  manifest // the manifest, with only the topics to restore
 	all     bool     // ACLs, quotas and settings are restored too
 	there   kadm.TopicDetails
 }

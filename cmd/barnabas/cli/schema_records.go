@@ -20,7 +20,7 @@ import (
 // needs it.
 type schemaReader struct {
 	e        *env
-	url      string // of --registry or BARNABAS_REGISTRY
+	url      string // the registry URL from --registry or BARNABAS_REGISTRY; may be empty
 	schemas  *serde.Schemas
 	isAbsent bool // the cluster's registry cannot be used
 	warned   bool
@@ -107,7 +107,7 @@ func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), s
 // unchanged.
 type schemaWriter struct {
 	url                    string
-	keySchema, valueSchema string // as the flags name them
+	keySchema, valueSchema string // the values of --key-schema and --value-schema
 	message                string // name of the Protobuf message type of the values
 
 	keys, values *serde.Codec // nil without a schema

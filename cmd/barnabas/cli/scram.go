@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// The range that brokers accept, and the default of kafka-configs.
+	// The range of SCRAM iteration counts that brokers accept, and the count that kafka-configs uses by default.
 	scramMinIterations     = 4096
 	scramMaxIterations     = 16384
 	scramDefaultIterations = 4096

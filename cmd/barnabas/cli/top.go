@@ -28,8 +28,8 @@ type topSample struct {
 	Problems   []string   `json:"problems"`
 	Brokers    int        `json:"brokers"`
 	Partitions int        `json:"partitions"`
-	Topics     []topTopic `json:"topics"` // those with the most new records first
-	Groups     []topGroup `json:"groups"` // those with the most lag first
+	Topics     []topTopic `json:"topics"` // sorted by rate of new records, highest first
+	Groups     []topGroup `json:"groups"` // sorted by lag, highest first
 
 	ends kadm.ListedOffsets
 }
@@ -44,7 +44,7 @@ type topGroup struct {
 	Group string  `json:"group"`
 	State string  `json:"state"`
 	Lag   int64   `json:"lag"`
-	Rate  float64 `json:"lagPerSecond"` // how fast it grows; negative: the group catches up
+	Rate  float64 `json:"lagPerSecond"` // how fast the lag grows; negative while the group is catching up
 }
 
 func topCommand() *command {
@@ -102,7 +102,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
 		return nil, failed(err, "cannot list offsets")
 	}
-	starts, _ := a.ListStartOffsets(ctx) // without these, the record counts are only less accurate
+	starts, _ := a.ListStartOffsets(ctx) // an error is ignored: it only makes the record counts less accurate
 	now.addTopics(starts, before)
 	if err := a.addGroups(ctx, now, before); err != nil {
 		return nil, err
@@ -169,8 +169,8 @@ func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
 	return nil
 }
 
-// showTop prints a sample. On a terminal it replaces the previous sample; otherwise it follows it. With -o json each sample
-// is one line.
+// showTop prints a sample. On a terminal the sample replaces the previous one; otherwise it is printed below the previous
+// one. With -o json each sample is one line.
 func (e *env) showTop(s *topSample, once bool) error {
 	if e.output == "json" {
 		enc := json.NewEncoder(e.stdout)

@@ -15,19 +15,19 @@ type topicDescription struct {
 	ID                string                 `json:"id,omitempty"`
 	Internal          bool                   `json:"internal"`
 	ReplicationFactor int                    `json:"replicationFactor"`
-	SizeBytes         int64                  `json:"sizeBytes"` // of all replicas; -1 if not known
+	SizeBytes         int64                  `json:"sizeBytes"` // total size of all replicas; -1 if not known
 	Configs           map[string]string      `json:"configs"`   // topic-level overrides only
 	Partitions        []partitionDescription `json:"partitions"`
 }
 
 type partitionDescription struct {
 	Partition   int32   `json:"partition"`
-	Leader      int32   `json:"leader"` // -1: none
+	Leader      int32   `json:"leader"` // -1 if there is no leader
 	LeaderEpoch int32   `json:"leaderEpoch"`
 	Replicas    []int32 `json:"replicas"`
 	ISR         []int32 `json:"isr"`
 	Offline     []int32 `json:"offlineReplicas"`
-	SizeBytes   int64   `json:"sizeBytes"` // of the leader's replica; -1 if not known
+	SizeBytes   int64   `json:"sizeBytes"` // size of the leader's replica; -1 if not known
 	Error       string  `json:"error,omitempty"`
 }
 

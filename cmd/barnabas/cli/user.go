@@ -162,7 +162,8 @@ func userPasswordCommand() *command {
 	}
 }
 
-// plainIterations makes hashing take about a tenth of a second at a user's first login.
+// plainIterations is the default iteration count of `user hash`. With it, the broker needs about a tenth of a second to
+// check the password at a user's first login.
 const plainIterations = 210_000
 
 func userHashCommand() *command {
