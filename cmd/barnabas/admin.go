@@ -30,7 +30,7 @@ func (c controllerOnly) Problems() []string { return nil }
 func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
 // openAdmin opens the administration port. Call it before anything slow, so that health checks do not mistake a long
-// recovery for a dead process. If the port is not configured and the default one is in use, for example by another broker on
+// recovery for a dead process. If no address is configured and the default port is in use, for example by another broker on
 // the machine, the broker runs without the port.
 func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*admin.Server, error) {
 	address := c.Broker().AdminListener

@@ -10,8 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// besideBroker starts the background tasks that a server runs but a test broker does not: the incident log and the balancer
-// (barnabas.balance=auto). stop ends both and waits for them.
+// besideBroker starts the background tasks that run in a real server but not in a test broker: the logging of ongoing
+// problems (package incident) and the automatic balancing of replicas (barnabas.balance=auto). The returned function stops
+// both and waits for them.
 func besideBroker(ctx context.Context, s *server.Server, o server.Options) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -36,7 +36,7 @@ func containerDefaults(o *config.Options) {
 	o.Overrides = append(o.Overrides, "advertised.listeners=PLAINTEXT://localhost:9092")
 }
 
-// volume is the default data directory of a container image.
+// volume describes where a container image keeps its data by default.
 type volume struct {
 	dir    string
 	mounts []string // where compose files mount the volume: at dir or at one of its parents
@@ -84,7 +84,8 @@ func unusedData(volumes []volume, logDirs []string) (dirs []string) {
 
 func hasData(dir string) bool { return isFile(filepath.Join(dir, "meta.properties")) }
 
-// mountPoints returns the mount points in a text of the form of /proc/self/mountinfo, where they are the fifth field.
+// mountPoints returns the mount points listed in mountinfo, the content of /proc/self/mountinfo. The mount point is the
+// fifth field of each line.
 func mountPoints(mountinfo string) (points []string) {
 	for line := range strings.Lines(mountinfo) {
 		if fields := strings.Fields(line); len(fields) > 4 {

@@ -127,10 +127,10 @@ func appendAttr(b []byte, group string, a slog.Attr) []byte {
 	return append(b, s...)
 }
 
-// appendMessage appends a message and escapes the characters that are not printable. Some messages
-// have names in them that clients choose, and a name must not begin a new line or move a terminal's
-// cursor. A line break before a tab is kept, for messages such as the list of settings: no record
-// begins with a tab, so such a line cannot look like one.
+// appendMessage appends a message and escapes the characters that are not printable. Some messages contain names chosen by
+// clients, and such a name must not be able to start a new log line or move a terminal's cursor. A line break followed by a
+// tab is kept, for multi-line messages such as the list of settings. No log record starts with a tab, so such a line cannot
+// be mistaken for a record.
 func appendMessage(b []byte, s string) []byte {
 	if printable(s) {
 		return append(b, s...)

@@ -37,7 +37,7 @@ func main() {
 	os.Exit(run(args, os.Stdout, os.Stderr))
 }
 
-// run is main without the process: arguments in, exit code out.
+// run executes the command line args and returns the exit code. Unlike main, it does not exit the process.
 func run(args []string, stdout, stderr io.Writer) int {
 	command := "start"
 	if len(args) > 0 && (!strings.HasPrefix(args[0], "-") || args[0] == "-h" || args[0] == "--help" || args[0] == "--version") {

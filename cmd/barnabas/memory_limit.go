@@ -14,10 +14,9 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// limitMemory tells Go's runtime the memory limit of the container or the systemd unit. Near the limit
-// the runtime collects garbage more often, so that the kernel does not kill the process. GOMEMLIMIT
-// takes precedence. A tenth of the limit is left for memory that the runtime does not count. Go finds
-// the limit on processors itself.
+// limitMemory tells Go's runtime the memory limit of the container or the systemd unit. Near the limit the runtime collects
+// garbage more often, so that the kernel does not kill the process. GOMEMLIMIT takes precedence. A tenth of the limit is
+// left for memory that the runtime does not count. The CPU limit needs no such handling, because the runtime detects it.
 func limitMemory(logger *slog.Logger) {
 	machine, err := platform.Memory()
 	if os.Getenv("GOMEMLIMIT") != "" || err != nil {

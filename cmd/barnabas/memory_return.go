@@ -11,11 +11,11 @@ import (
 const (
 	memoryCheck  = 5 * time.Second
 	memoryToKeep = 8 << 20 // unused heap memory up to this size does not justify a forced collection
-	memoryPause  = 24      // minimum checks between two releases: two minutes, like Go's forced collections
+	memoryPause  = 24      // number of checks to skip after a release: two minutes, the period of Go's forced collections
 )
 
-// memoryReturner returns memory to the operating system after a period of load. Go's runtime keeps as much memory as its
-// last garbage collection planned for, and in an idle process the next collection comes only after two minutes.
+// memoryReturner returns memory to the operating system after a period of load. Go's runtime keeps enough memory for the
+// heap goal that its last garbage collection set, and in an idle process the next collection comes only after two minutes.
 type memoryReturner struct {
 	seen uint64 // number of collections at the time of the last check
 	rest int    // checks until memory may be returned again

@@ -139,7 +139,7 @@ func logConfiguration(c *config.Config, logger *slog.Logger) {
 		}
 	}
 	for _, w := range c.Weaknesses() {
-		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "Clients connect to" line already says so
+		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "Clients connect to" log line already shows this weakness
 		if !w.Local && !byDefault && w.Key != adminListenerKey { // the administration port logs its own warning
 			logger.Warn("Insecure: "+w.Text, "key", w.Key)
 		}
@@ -204,7 +204,7 @@ func durability(c *config.Config) string {
 	}
 }
 
-// serve runs a broker until ctx ends.
+// serve runs a broker until ctx ends or the broker fails.
 func serve(ctx context.Context, o server.Options) error {
 	began, c, logger := time.Now(), o.Config, o.Logger
 	logConfiguration(c, logger)
@@ -243,7 +243,7 @@ func serve(ctx context.Context, o server.Options) error {
 	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", s.NodeID()), "Kafka Server started"
 	if c.Broker().ZooKeeper.Connect != "" {
 		name, started = fmt.Sprintf("[KafkaServer id=%d]", s.NodeID()), "started"
-	} else if s.Broker() != nil { // Testcontainers wait for this line
+	} else if s.Broker() != nil { // the Testcontainers libraries wait for the following log line
 		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", s.NodeID()))
 	}
 	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String())

@@ -40,8 +40,8 @@ Flags:
 
 const (
 	patience    = 30 * time.Second // time limit for reading each part
-	maxPart     = 32 << 20         // bytes per part; a longer log keeps its newest lines
-	journalSize = "50000"          // lines
+	maxPart     = 32 << 20         // maximum bytes per part; a longer log is cut to its newest lines
+	journalSize = "50000"          // the number of lines to read from the systemd journal
 )
 
 // part is one file of the archive.

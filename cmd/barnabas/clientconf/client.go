@@ -26,7 +26,7 @@ type Client struct {
 	Protocol         config.SecurityProtocol
 	TLS              *tls.Config    // nil without TLS
 	Mechanism        sasl.Mechanism // nil without SASL
-	User, Password   string         // set for PLAIN and SCRAM only, to log in to HTTP servers that have the same users
+	User, Password   string         // set for PLAIN and SCRAM only, to log in to HTTP servers such as the schema registry
 	// Dial, if set, opens a connection that is already authenticated. TLS and Mechanism are then nil. See AsNode.
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Warnings []string
@@ -34,7 +34,7 @@ type Client struct {
 
 // Options configure how the environment is read.
 type Options struct {
-	Getenv func(string) string // os.Getenv
+	Getenv func(string) string // default: os.Getenv
 }
 
 // knownKeys lists the client properties that this package uses. All other properties are ignored.

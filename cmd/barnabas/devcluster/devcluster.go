@@ -28,7 +28,7 @@ Runs a cluster on this machine until it is interrupted. Its data is kept for the
 
 `
 
-// secretName is the file in the cluster's directory that has its secret.
+// secretName is the file in the cluster's directory that holds the secret that the nodes share (barnabas.cluster.secret).
 const secretName = "cluster.secret"
 
 // defaultDir returns the directory of a cluster when --dir is not given. Any user of the machine could have created it, so
@@ -43,7 +43,7 @@ type cluster struct {
 	stdout  io.Writer
 }
 
-// Run is the command. It returns the exit code.
+// Run implements `barnabas dev-cluster`. It returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	c := cluster{stdout: stdout}
 	flags := flag.NewFlagSet("dev-cluster", flag.ContinueOnError)

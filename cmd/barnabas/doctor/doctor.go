@@ -32,7 +32,7 @@ type examination struct {
 	c *config.Config
 	Report
 
-	hostName string // of this machine
+	hostName string // the host name of this machine
 	running  bool   // a broker, possibly this one, already runs on the port of a listener
 }
 
@@ -256,7 +256,7 @@ func (x *examination) durability() {
 
 // existing returns dir, or the nearest directory above it that exists.
 func (x *examination) existing(dir string) string {
-	for dir != filepath.Dir(dir) { // until the root
+	for dir != filepath.Dir(dir) { // stop at the root directory
 		if _, err := x.s.Stat(dir); err == nil {
 			return dir
 		}

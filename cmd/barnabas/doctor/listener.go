@@ -68,8 +68,8 @@ func (x *examination) noUsers(l config.Listener) bool {
 	return true
 }
 
-// socket checks whether the listener's port can be bound. It returns true if a broker uses the port
-// already, which may be the one that is examined.
+// socket checks whether the listener's port can be bound. It returns true if a Kafka broker already listens on the port.
+// That may be the very broker whose configuration is being checked.
 func (x *examination) socket(ctx context.Context, l config.Listener) (running bool) {
 	if l.Port == 0 {
 		x.add("listener", OK, "", "listener %s binds any free port", l.Name)

@@ -33,7 +33,7 @@ type Client struct {
 	SecurityProtocol string   `json:"securityProtocol"`
 	Mechanisms       []string `json:"mechanisms,omitempty"`
 	Certificate      string   `json:"clientCertificate,omitempty"` // none, requested or required
-	Properties       string   `json:"properties"`                  // for Java's clients
+	Properties       string   `json:"properties"`                  // a properties file for Java clients
 }
 
 // Report holds the results of all checks, and the settings that clients need.

@@ -41,7 +41,7 @@ Flags:
 The exit code is 0 if the next step can be done, or nothing differs.
 `
 
-// command is one call of the program.
+// command holds the options of one invocation of `barnabas migrate`.
 type command struct {
 	config        *config.Config
 	bootstrap     string
@@ -52,7 +52,7 @@ type command struct {
 // errReported means that the command has failed and has already printed the reason.
 var errReported = errors.New("reported")
 
-// Run is the command. It returns the exit code.
+// Run implements `barnabas migrate`. It returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 || args[0] == "-h" || args[0] == "--help" {
 		fmt.Fprint(stdout, usage)
