@@ -138,7 +138,7 @@ func shown(key string, value *string) string {
 	return *value
 }
 
-// ask returns the same lines as describe, but from the answers of the brokers.
+// ask queries the running brokers and renders their metadata in the same format as the function describe.
 func ask(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	all, err := client.Metadata(ctx)

@@ -13,13 +13,14 @@ import (
 	"syscall"
 )
 
-// Become makes a process that root runs continue as the owner of a directory, which is the user that runs the broker. There are two
-// reasons. The broker can then read the files that the process writes. And the owner of the directory could replace a file in it by a
-// link to a file of root: a process with root's rights would overwrite that file or change its owner.
+// Become switches a process that runs as root to the user that owns dir, which is the user that runs the broker. There are
+// two reasons. First, the broker must be able to read the files that the process writes. Second, the directory's owner could
+// replace a file in it with a link to one of root's files, and a process running as root would then overwrite that file or
+// change its owner.
 //
-// If the directory belongs to root, Become uses the owner of the nearest parent directory or link that does not, because
-// that user could replace everything below it. If root owns all of them, nothing changes. The change of user cannot be
-// undone.
+// If the directory belongs to root, Become uses the owner of the nearest parent directory or link that does not belong to
+// root, because that user could replace everything below it. If root owns all of them, nothing changes. The change of user
+// cannot be undone.
 func Become(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -33,7 +34,7 @@ func Become(dir string) error {
 		return err
 	}
 	for _, path := range append(withParents(path), withParents(target)...) {
-		info, err := os.Lstat(path) // for a link, the owner of the link counts
+		info, err := os.Lstat(path) // for a link, use the owner of the link, not of its target
 		if err == nil && info.Mode()&fs.ModeSymlink != 0 && uidOf(info) == 0 {
 			info, err = os.Stat(path)
 		}
@@ -47,7 +48,7 @@ func Become(dir string) error {
 	return nil
 }
 
-// IsOwn reports whether a file belongs to the user of this process. For a link, the owner of the link counts.
+// IsOwn reports whether a file belongs to the user of this process. For a link, it checks the link itself, not its target.
 func IsOwn(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && uidOf(info) == os.Geteuid()

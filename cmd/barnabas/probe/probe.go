@@ -21,17 +21,17 @@ import (
 
 // Result is what the probe has found out about an address.
 type Result struct {
-	Kafka      bool // it answers ApiVersions
+	Kafka      bool // the server answers ApiVersions requests
 	TLS        bool
 	SASL       bool
-	Mechanisms []string // of SASL, as the broker lists them
+	Mechanisms []string // the SASL mechanisms that the broker offers
 
 	// With TLS: whether the server asked for a client certificate, and whether it requires one.
 	ClientCertAsked      bool
 	ClientCertIsRequired bool
 }
 
-// SecurityProtocol is Kafka's name for what the address speaks.
+// SecurityProtocol returns the value of security.protocol that a client needs for this address.
 func (r *Result) SecurityProtocol() string {
 	name := "PLAINTEXT"
 	if r.TLS {

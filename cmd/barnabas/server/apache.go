@@ -26,15 +26,15 @@ import (
 type apacheControllers struct {
 	dialer    *interbroker.Dialer
 	addresses []string
-	store     *kraftstore.Store // nil until it is open
+	store     *kraftstore.Store // nil until openApache has opened the store
 }
 
 // findOutTimeout limits the time for asking one controller whether it is Apache's or ours.
 const findOutTimeout = 5 * time.Second
 
-// findApache finds out whether the configured controllers run Apache Kafka or Barnabas. It waits until one of them answers,
-// because the same server.properties is valid for both kinds of cluster. It returns nil if they are Barnabas nodes, or if
-// the configuration leaves no doubt.
+// findApache finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
+// for both kinds of cluster, so it has to ask the controllers, and waits until one of them answers. It returns nil if they
+// are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
 func findApache(ctx context.Context, c *config.Config, logger *slog.Logger) (*apacheControllers, error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret

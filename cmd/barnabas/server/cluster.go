@@ -24,7 +24,7 @@ import (
 // and follows no controller.
 type cluster struct {
 	network   *interbroker.Network
-	address   string // where others reach this node
+	address   string // the address at which other nodes reach this node
 	voters    []raftstore.Voter
 	votes     bool
 	onlyVoter bool // the configuration names no other controller
@@ -69,7 +69,7 @@ func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 }
 
 // joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
-// because non-voting brokers may connect to it, and its configuration does not list them.
+// because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
 func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*cluster, error) {
 	b := c.Broker()
 	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
@@ -93,7 +93,7 @@ func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer a
 	if out.address == "" {
 		out.address = ownAddress(listener)
 	}
-	if len(out.voters) == 0 { // without process.roles no controller needs to be named
+	if len(out.voters) == 0 { // allowed without process.roles; this node is then the only voter
 		out.voters, out.votes = []raftstore.Voter{{NodeID: nodeID(b), Address: out.address}}, true
 	}
 	secret, err := interbroker.ClusterSecret(b)
@@ -129,7 +129,8 @@ func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer a
 	return out, nil
 }
 
-// opened makes the controller listener use the credentials and ACLs in the store from now on.
+// opened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
+// ACLs.
 func (c *cluster) opened(store *raftstore.Store) {
 	if c.security != nil {
 		c.store.Store(store)
@@ -149,7 +150,7 @@ func (s *Server) auditControllerListener(c config.Audit) {
 		s.stopAudit = s.cluster.network.Audit(s.broker.Audit)
 	case c.LogFile != "":
 		file, err := audit.OpenFile(c.LogFile)
-		if err != nil { // the cluster needs its controller, and each event tries the file again
+		if err != nil { // not fatal: the cluster needs its controller, and each audit event retries the file
 			s.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
 		}
 		to := audit.New(audit.Options{Sinks: []audit.Sink{file}, Node: s.NodeID(), Logger: s.logger})
@@ -180,8 +181,8 @@ func (s *Server) followControllers(c *config.Config) (*cluster, error) {
 	return out, nil
 }
 
-// isOwnAddress reports whether an entry of controller.quorum.bootstrap.servers, which has no id, is
-// this node's.
+// isOwnAddress reports whether an entry of controller.quorum.bootstrap.servers refers to this node. Such entries have no
+// node id, so it compares host and port.
 func isOwnAddress(l config.Listener, v config.Voter) bool {
 	if v.Port != l.Port && v.Port != l.AdvertisedPort {
 		return false

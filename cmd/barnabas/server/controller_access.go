@@ -22,12 +22,13 @@ import (
 //     has any metadata, and the metadata on its disk may be older than the newest ACL.
 //   - barnabas.acl.dry.run has no effect here: a principal without the right is refused.
 //
-// It keeps its own copy of the cluster resource's ACLs, because a node that is only a controller has no broker that follows them.
+// controllerAccess keeps its own copy of the cluster resource's ACLs. It cannot use the broker's copy, because a node that
+// is only a controller has no broker.
 type controllerAccess struct {
 	acls     *acl.StandardAuthorizer // nil if no authorizer is configured: every principal is allowed
-	complete atomic.Bool             // acls has all ACLs of the metadata
+	complete atomic.Bool             // the field acls has caught up with the cluster's metadata
 
-	cancel context.CancelFunc // nil before follow
+	cancel context.CancelFunc // stops the copying of ACLs; nil until follow is called
 	wg     sync.WaitGroup
 }
 
@@ -51,7 +52,8 @@ func (a *controllerAccess) authorize(p auth.Principal, address netip.Addr) error
 	if a.acls == nil {
 		return nil
 	}
-	// Load this first. Otherwise the ACLs could become complete after a decision that used incomplete ones.
+	// Load the flag before authorizing. Otherwise a decision made with incomplete ACLs could be trusted because the flag was
+	// set just after the decision.
 	complete := a.complete.Load()
 	d := a.acls.Authorize(p, address, acl.ClusterAction, acl.Cluster())
 	switch {

@@ -76,7 +76,8 @@ func CheckApacheDirs(b *config.Broker, metadataDir string) error {
 		return nil // already imported; Apache's metadata directory is left in place
 	}
 	for _, dir := range append([]string{metadataDir}, b.LogDirs...) {
-		files, _ := os.ReadDir(filepath.Join(dir, kraftimport.DirName)) // a directory that cannot be read is not written to either
+		// A read error is ignored, because the broker will not write to an unreadable directory either.
+		files, _ := os.ReadDir(filepath.Join(dir, kraftimport.DirName))
 		for _, file := range files {
 			extension := filepath.Ext(file.Name())
 			if info, err := file.Info(); err == nil && info.Size() > 0 && (extension == ".log" || extension == ".checkpoint") {

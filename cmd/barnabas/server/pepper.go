@@ -13,9 +13,10 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// pepperName is the file, next to the metadata store, that holds the secret from which the fake salts of nonexistent SCRAM
-// users are derived. Only its owner can read it. The secret must survive restarts: real salts do not change, so a changed
-// salt would show a client that a user does not exist.
+// pepperName is the name of a file next to the metadata store. For a SCRAM user that does not exist, the broker sends a fake
+// salt, so that clients cannot tell which users exist. The file holds the secret from which those salts are derived, and
+// only its owner can read it. The secret must survive restarts: real salts do not change, so a changed salt would show a
+// client that a user does not exist.
 const pepperName = "scram-salts"
 
 // pepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is

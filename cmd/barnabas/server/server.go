@@ -1,6 +1,5 @@
-// Package server wires a broker together: data directories, metadata store, broker, in
-// that order, and closes them in reverse. It is the one place that knows which metadata
-// store runs.
+// Package server wires a broker together. It opens the data directories, the metadata store and the broker, in that order,
+// and closes them on shutdown. It is the only package that knows which metadata store is in use.
 package server
 
 import (
@@ -64,11 +63,11 @@ type Server struct {
 	failed  chan error    // receives the first fatal error; has room for one
 	done    chan struct{} // closed by Close
 
-	cluster *cluster           // nil if this node is alone
+	cluster *cluster           // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	producerState *log.ProducerStateConfig // read by all logs
-	stopAudit     func()                   // ends auditControllerListener; may be nil
+	stopAudit     func()                   // stops auditing the controller listener; may be nil
 }
 
 // Open starts a broker and returns once it serves clients.
@@ -83,7 +82,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	c, b := opts.Config, opts.Config.Broker()
 	s := &Server{logger: opts.Logger, forming: opts.Forming, noSync: opts.NoSync, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
 	s.configure(c)
-	metadataDir := "" // of the embedded store
+	metadataDir := "" // directory of the embedded store; empty with any other store
 	if b.ZooKeeper.Connect == "" {
 		metadataDir, err = MetadataDir(c)
 		if err == nil && !hasStore(metadataDir) {
@@ -204,7 +203,8 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	return s, nil
 }
 
-// configure applies the settings that the packages below the broker read while they run.
+// configure passes the dynamic settings for producer id expiration and compaction on to package log. It is called at startup
+// and after each configuration change.
 func (s *Server) configure(c *config.Config) {
 	s.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
 	if s.logs == nil || s.logs.Cleaner() == nil {
@@ -282,8 +282,8 @@ func (s *Server) Store() metadata.Store { return s.store }
 // NodeID is the broker's id.
 func (s *Server) NodeID() int32 { return s.logs.NodeID() }
 
-// Notes returns what the operator should know about a configuration at start: oddities, and replication factors that are
-// impossible because no other broker can join this one.
+// Notes returns the remarks about a configuration that the operator should see at startup. On a standalone node, which no
+// other broker can join, they include the replication factors that can never be reached.
 func Notes(c *config.Config) []config.Note {
 	notes := config.Collapse(c.Notes())
 	if b := c.Broker(); b.ZooKeeper.Connect != "" || b.Metadata.NoController || slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Controller }) {
@@ -292,7 +292,7 @@ func Notes(c *config.Config) []config.Note {
 	return append(notes, c.NotesAlone()...)
 }
 
-// EffectiveConfig is the configuration as the log shows it at start.
+// EffectiveConfig formats the configuration for the log message at startup.
 func EffectiveConfig(c *config.Config) string {
 	return "KafkaConfig values:\n\t" + strings.Join(c.Print(false), "\n\t")
 }

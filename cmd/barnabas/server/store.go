@@ -27,8 +27,9 @@ type store interface {
 // openEmbedded opens the embedded store in dir, alone or as one node of a cluster.
 func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string, decisions controller.Options, authorizer acl.Authorizer, logger *slog.Logger) error {
 	b := c.Broker()
-	// The function initial below returns the records that a new cluster starts with. An existing store directory does not
-	// prove that there is a cluster: an earlier start may have ended before it stored anything.
+	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
+	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
+	// ended before it stored anything.
 	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
 	copied, err := readCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
 	if err != nil {

@@ -118,14 +118,14 @@ func (s *Server) openZooKeeper(ctx context.Context, c *config.Config, running *a
 	return nil
 }
 
-// dialBrokers returns a function that connects to the inter-broker listener of another broker. It uses the settings of the file, and
-// also the dynamic ones once the broker is running.
+// dialBrokers returns a function that connects to the inter-broker listener of another broker. The function uses the
+// settings in server.properties and, once this broker is running, also the dynamic settings.
 func dialBrokers(c *config.Config, running *atomic.Pointer[broker.Broker]) (func(context.Context, *metadata.Broker) (zkstore.Conn, error), error) {
 	listener := c.Broker().Listeners.InterBroker()
 	if listener == nil {
 		return nil, errors.New("inter.broker.listener.name names no listener")
 	}
-	var secret *interbroker.Secret // for a listener without authentication of its own
+	var secret *interbroker.Secret // authenticates this broker on a PLAINTEXT listener
 	if listener.Protocol == config.Plaintext {
 		var err error
 		if secret, err = interbroker.ClusterSecret(c.Broker()); err != nil {

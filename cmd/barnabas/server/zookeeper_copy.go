@@ -49,7 +49,7 @@ type Copy struct {
 	TimeMs          int64 // when ZooKeeper was read
 	ControllerEpoch int32
 	ClusterID       string
-	Records         []metadata.Record // without the cluster's id
+	Records         []metadata.Record // all records except the first, which holds ClusterID
 }
 
 const (
@@ -108,7 +108,7 @@ func parseCopy(data []byte) (*Copy, error) {
 }
 
 // check returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
-// ZooKeeper after the copy was made, and now has newer leader epochs or different topics.
+// ZooKeeper after the copy was made, so that the directories now have newer leader epochs or different topics.
 func (c *Copy) check(logs *log.Manager) error {
 	if id := logs.ClusterID(); id != "" && id != c.ClusterID {
 		return fmt.Errorf("%s has the metadata of cluster %s, and the data directories belong to cluster %s", c.Path, c.ClusterID, id)
@@ -131,7 +131,7 @@ func (c *Copy) check(logs *log.Manager) error {
 	return nil
 }
 
-// lockDirs keeps the broker of these data directories from running until unlock is called.
+// lockDirs locks the data directories, so that no broker can start on them until unlock is called.
 func lockDirs(b *config.Broker) (unlock func(), err error) {
 	var locks []io.Closer
 	unlock = func() {

@@ -70,7 +70,7 @@ func parse(args []string) (o options, err error) {
 		case "-t", "--cluster-id":
 			target = &o.clusterID
 		case "-r", "--release-version", "-f", "--feature":
-			target = new(string) // ignored: the running version decides the levels
+			target = new(string) // ignored: the broker chooses the feature levels itself
 		case "-g", "--ignore-formatted":
 			o.ignoreFormatted = true
 			continue
@@ -152,7 +152,7 @@ func format(o options, stdout io.Writer) error {
 	return nil
 }
 
-// directories are those of log.dirs and metadata.log.dir, each once.
+// directories returns the directories in log.dirs, plus metadata.log.dir if it is not among them.
 func directories(b *config.Broker) []string {
 	dirs := slices.Clone(b.LogDirs)
 	if !slices.Contains(dirs, b.MetadataLogDir) {

@@ -34,11 +34,11 @@ Flags:
   -h, --help                  show this help
 `
 
-// started is the line that the command prints.
+// started is the line of JSON that the command prints when the broker is ready.
 type started struct {
-	Bootstrap string            `json:"bootstrap"` // of the first listener of each broker, separated by commas
-	Listeners map[string]string `json:"listeners"` // addresses of the first broker, by name
-	Brokers   map[int32]string  `json:"brokers"`   // addresses of the first listener, by the broker's id
+	Bootstrap string            `json:"bootstrap"` // address of each broker's first listener, separated by commas
+	Listeners map[string]string `json:"listeners"` // addresses of the first broker, by listener name
+	Brokers   map[int32]string  `json:"brokers"`   // address of each broker's first listener, by broker id
 	Control   string            `json:"control"`   // URL of the control API
 }
 
@@ -115,7 +115,7 @@ func run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 	defer func() {
 		closing, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		control.Shutdown(closing) // a reset may be under way
+		control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
 	}()
 	line := started{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
 	for _, each := range b.Brokers() {
