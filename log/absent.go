@@ -14,7 +14,8 @@ var errAbsent = errors.New("its directory is missing although it had records: pu
 // any directory.
 func (r *dirLoad) findAbsent() {
 	m := r.manager
-	deleted := map[protocol.TopicPartition]bool{} // deleted, but possibly still in the checkpoint after a kill
+	// After a kill, the checkpoint may still list partitions that were deleted. They do not count as absent.
+	deleted := map[protocol.TopicPartition]bool{}
 	for _, x := range r.dir.deletions.waiting {
 		deleted[x.log.partition] = x.name == "" || deleted[x.log.partition]
 	}

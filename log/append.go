@@ -47,7 +47,7 @@ func validateSettings(tp protocol.TopicPartition, cfg *Config, opts *AppendOptio
 		TimestampType:        cfg.TimestampType,
 		TimestampBeforeMaxMs: durationMs(cfg.TimestampBeforeMax),
 		TimestampAfterMaxMs:  durationMs(cfg.TimestampAfterMax),
-		MaxMessageBytes:      int32(min(max(cfg.MaxMessageSize, 1), math.MaxInt32)), // a limit of 0 rejects every batch, and so does 1
+		MaxMessageBytes:      int32(min(max(cfg.MaxMessageSize, 1), math.MaxInt32)), // 1 stands in for 0: both reject every batch
 		CompactedTopic:       cfg.Compact,
 		NowMs:                nowMs,
 		LeaderEpoch:          opts.LeaderEpoch,
@@ -176,11 +176,11 @@ func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, e
 	return info, nil
 }
 
-// AppendFetched is [Log.AppendAsFollower] for batches that were read from another log at this log's end. The first
-// batch can begin before this log's end: if DeleteRecords has moved the start of the other log into a batch, the
-// batch's leader epoch seems to begin at that offset, and followers are truncated to it. AppendFetched then truncates
-// this log to the beginning of the batch and appends the whole batch. sourceStart is the start offset of the other
-// log, below which its records have been deleted.
+// AppendFetched is like [Log.AppendAsFollower], for batches that were fetched from a source log starting at this log's end
+// offset. It also handles a first batch that begins before that offset. This happens if DeleteRecords has moved the source's
+// start offset into the middle of a batch: the batch's leader epoch then appears to begin at the start offset, so followers
+// truncate to the middle of the batch. In that case AppendFetched truncates this log to the beginning of the batch and
+// appends the whole batch. sourceStart is the log start offset of the source.
 func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32) (AppendInfo, error) {
 	info, err := l.AppendAsFollower(records, leaderEpoch)
 	var early *OutOfOrderOffsetsError
@@ -248,8 +248,8 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 		set.size = pos
 	}
 	if set.legacy {
-		// The first offset of a compressed legacy message set is known only after decompression. Use a lower bound
-		// instead: the offsets within one append are less than MaxInt32 apart.
+		// The first offset of a compressed legacy message set is known only after decompression. So if a new segment is
+		// rolled, use a lower bound for that offset: the offsets within one append are less than MaxInt32 apart.
 		set.rollOffset = set.lastOffset - math.MaxInt32
 	}
 	return set, nil

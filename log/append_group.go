@@ -18,8 +18,9 @@ type GroupAppend struct {
 	appending bool // the records passed validation and there are batches to append
 }
 
-// validators is a pool of *protocol.Validator. A validator keeps only buffers between calls, so all managers of a process
-// share the pool. Otherwise each broker of a test would allocate these buffers for its first compressed batch.
+// validators is a pool of *protocol.Validator. A validator keeps only buffers between calls, so all log managers in a
+// process can share the pool. That helps tests, which run many brokers in one process: with a pool per manager, each broker
+// would allocate the buffers again.
 var validators = sync.Pool{New: func() any { return new(protocol.Validator) }}
 
 // maxGroupBytes limits the total size of the batches that are combined into one write.
@@ -187,9 +188,9 @@ func (w *groupWriter) assign(r *protocol.ValidateResult, leaderEpoch int32) {
 	r.Assign(first, leaderEpoch)
 }
 
-// exclusive reports whether a batch must be written alone, and before the producers' state includes it. A
-// transactional or control batch changes more than the log, and that must not become visible before the batch is in
-// the log.
+// exclusive reports whether a batch must be written alone, and before the producers' state includes it. A transactional or
+// control batch can also change the last stable offset and the transaction index, and readers must not see those changes
+// before the batch is in the log.
 func (w *groupWriter) exclusive(r *protocol.ValidateResult) bool {
 	return r.Header.IsTransactional() || r.Header.IsControl()
 }

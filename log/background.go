@@ -29,9 +29,10 @@ func (m *Manager) startBackground() {
 	}
 }
 
-// firstCheckpoint is the delay before the recovery points are first written. Until then their checkpoint file may lack the
-// entries that distinguish harmless gaps from lost data (see gaps.go). They are not written immediately because, after a
-// kill under load, a sync takes seconds and would hold up the syncs of the metadata store.
+// firstCheckpoint is the delay between startup and the first write of the recovery point checkpoint. The delay is short
+// because, until that write, the file may lack the entries that let recovery distinguish harmless offset gaps from lost data
+// (see gaps.go). It is not zero because, after a kill under load, a sync takes seconds and would hold up the syncs of the
+// metadata store.
 const firstCheckpoint = 5 * time.Second
 
 // runBackground runs the periodic tasks, each at its own interval. Only one task runs at a time.
@@ -111,7 +112,7 @@ func (m *Manager) wakeBackground() {
 // RunRetention applies the retention settings to all logs.
 func (m *Manager) RunRetention() {
 	for _, l := range m.everyLog() {
-		// The cleaner applies retention to compacted logs, so that it does not interfere with a compaction.
+		// The cleaner applies retention to compacted logs, so that segments are not deleted while they are being compacted.
 		if cfg := l.config.Load(); l.isEmpty() || cfg.Compact && !l.IsFuture() {
 			continue
 		}
@@ -199,8 +200,9 @@ func (m *Manager) RunProgress() {
 	}
 }
 
-// writeOlderEpochs writes the leader epoch file once it lacks more than half as many epochs as a progress note can hold.
-// Recovery needs every epoch to be either in that file or in the note.
+// writeOlderEpochs writes the leader epoch file if too many epochs are missing from it. Recovery needs every epoch to be
+// either in that file or in the log's progress note, and a note holds only the newest progressEpochs epochs. So the file is
+// written once it lacks more than half that number.
 func (l *Log) writeOlderEpochs() error {
 	c := l.epochs.Load()
 	if c == nil || l.failure.Load() != nil || c.unwritten() <= progressEpochs/2 {

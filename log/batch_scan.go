@@ -78,8 +78,8 @@ func parseFullHeader(b []byte, pos int64) (h batchHeader, full protocol.RecordBa
 	return h, full, nil
 }
 
-// batchScanner walks the batch headers of a segment's file. It reads one window of the file at a time and skips the
-// records where it can. Its window is reused, so scanners are kept in pools.
+// batchScanner walks the batch headers of a segment's file. It reads one window of the file at a time and skips the records
+// where it can. Scanners are kept in pools so that their window buffers are reused.
 type batchScanner struct {
 	file   File
 	path   string
@@ -87,7 +87,7 @@ type batchScanner struct {
 	start  int64 // file position at which the scan started
 	next   int64 // where the next batch begins
 	window []byte
-	at     int64 // file position of the window
+	at     int64 // file position of window[0]
 	filled int
 	whole  bool // the caller reads whole batches, not only their headers
 	header batchHeader

@@ -140,8 +140,9 @@ func (l *Log) NewCleanedSegment(baseOffset int64) (CleanedSegment, error) {
 	return c, nil
 }
 
-// removeCleanedFiles removes the .cleaned files that an earlier pass could not remove. A start that found one would take
-// the .swap files of later segments for incomplete and remove them, even if the segments that they replace are gone.
+// removeCleanedFiles removes the .cleaned files that an earlier compaction pass could not remove. They are dangerous: if
+// startup finds a .cleaned file, it treats the .swap files of later segments as incomplete and removes them, even if the
+// segments that they replace are already gone.
 func (l *Log) removeCleanedFiles() error {
 	dir := l.Dir()
 	files, err := l.fs().ReadDir(dir)
@@ -311,7 +312,8 @@ func (l *Log) replaceLocked(c *cleanedSegment, segments segmentList, first, coun
 	})
 }
 
-// deleteReplacedLocked deletes the files of a segment (dead) that compaction has replaced with another (by).
+// deleteReplacedLocked deletes the files of a segment that compaction has replaced. The argument dead is the old segment,
+// and the argument by is its replacement.
 func (l *Log) deleteReplacedLocked(dead, by *segment, producers *ProducerStateManager, delay time.Duration) error {
 	if err := l.closeSegmentLocked(dead); err != nil {
 		return err

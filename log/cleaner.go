@@ -68,7 +68,7 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 // Any goroutine may call its methods. Memory is bounded by DedupeBufferSize and IOBufferSize, except for batches
 // larger than the latter, and is released after each compaction.
 type Cleaner struct {
-	opts     CleanerOptions // Configure does not update this; see the settings field
+	opts     CleanerOptions // as passed to NewCleaner; the field settings has the current values
 	throttle cleanerThrottle
 
 	mu          sync.Mutex
@@ -107,7 +107,7 @@ type cleanerState struct {
 
 type cleanerDir struct {
 	file    *CheckpointFile
-	offsets map[protocol.TopicPartition]int64 // first dirty offsets
+	offsets map[protocol.TopicPartition]int64 // first offset of each partition that has not been compacted yet
 	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
 
 	unwritten atomic.Bool // the last write of the file has failed
@@ -116,7 +116,7 @@ type cleanerDir struct {
 // CleanerStatus describes the cleaner's recent activity, for metrics.
 type CleanerStatus struct {
 	LastRun            time.Time // when the cleaner last checked which logs need compaction
-	MaxDirtyRatio      float64   // of the dirtiest log at that time
+	MaxDirtyRatio      float64   // highest dirty ratio of any log at that check
 	MaxOverdue         time.Duration
 	UncleanableCount   int
 	LastPass           CleanStats

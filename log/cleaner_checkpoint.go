@@ -33,8 +33,8 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 	return err
 }
 
-// retryCheckpoint writes the checkpoint of a data directory if the last write has failed. The file may have an offset
-// that is too high.
+// retryCheckpoint writes the checkpoint of a data directory if the last write has failed. This is urgent because the
+// outdated file may have an offset that is too high, which would mark records as compacted that are not.
 func (c *Cleaner) retryCheckpoint(dir string) error {
 	c.mu.Lock()
 	d := c.dirs[dir]
@@ -45,9 +45,10 @@ func (c *Cleaner) retryCheckpoint(dir string) error {
 	return c.updateCheckpoints(dir, func(map[protocol.TopicPartition]int64) bool { return false })
 }
 
-// correctCleanerCheckpoint is called at the start. It removes the entries of logs that are not in the directory, and
-// resets those above the end of their logs. A crash leaves them in a deletion, a move or a truncation. Records that
-// are appended below such an offset would count as compacted: their tombstones would expire, and older values stay.
+// correctCleanerCheckpoint repairs the cleaner's checkpoint at startup. It removes the entries of logs that are not in the
+// directory, and resets entries above their log's end offset to the log start offset. A crash during a deletion, a move or a
+// truncation can leave such entries. If they stayed, new records below the stale offset would count as compacted. Tombstones
+// among those records would then expire without having removed the older values of their keys.
 func (m *Manager) correctCleanerCheckpoint(d *dataDir) {
 	err := m.cleaner.updateCheckpoints(d.path, func(offsets map[protocol.TopicPartition]int64) (changed bool) {
 		for tp, offset := range offsets {

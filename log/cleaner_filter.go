@@ -88,7 +88,7 @@ type chosenRecords struct {
 	tombstones   bool // at least one kept record is a tombstone
 	maxOffset    int64
 	maxTimestamp int64
-	oddMagic     bool // a record's magic is not its wrapper's (KAFKA-4298)
+	oddMagic     bool // a record's magic differs from that of its wrapper message (KAFKA-4298)
 }
 
 func (f *batchFilter) choose(h *protocol.RecordBatch, batch []byte, discardRecords bool) (chosenRecords, error) {

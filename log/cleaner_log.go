@@ -9,7 +9,7 @@ import (
 // CleanableLog is the part of a [Log] that compaction uses.
 type CleanableLog interface {
 	Partition() protocol.TopicPartition
-	DataDir() string // where the cleaner's checkpoint is
+	DataDir() string // the data directory, which holds the cleaner's checkpoint file
 	Config() *Config
 
 	LogStartOffset() int64
@@ -25,8 +25,8 @@ type CleanableLog interface {
 	// LastRecordsOfProducers returns what must be kept of each active producer.
 	LastRecordsOfProducers() map[int64]LastRecord
 
-	// SyncForCompaction makes everything below offset durable, and then the recovery point too. It removes the .cleaned
-	// files of earlier passes. It is called before the first NewCleanedSegment of a pass.
+	// SyncForCompaction makes everything below offset durable, and then writes the recovery point checkpoint. It removes the
+	// .cleaned files of earlier passes. It is called before the first NewCleanedSegment of a pass.
 	SyncForCompaction(offset int64) error
 
 	// NewCleanedSegment creates an empty segment whose files have the suffix .cleaned.
@@ -39,13 +39,13 @@ type CleanableLog interface {
 	// is no longer part of the log.
 	ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) error
 
-	// DeleteOldSegments applies retention, and removes what lies below the log start
-	// offset, for logs that are compacted too. It returns the number of segments removed.
+	// DeleteOldSegments applies retention and removes the segments below the log start offset. It returns the number of
+	// segments removed.
 	DeleteOldSegments() (int, error)
 }
 
-// CleanableSegment is a segment that compaction reads. It stays readable while it is being compacted, even if the log
-// deletes or replaces it at the same time; the pass fails then.
+// CleanableSegment is a segment that compaction reads. If the log deletes or replaces the segment during a compaction pass,
+// reading it is still safe, but the pass fails.
 type CleanableSegment interface {
 	BaseOffset() int64
 	Size() int64

@@ -11,14 +11,14 @@ import (
 
 // CleanStats counts what one compaction of a log did.
 type CleanStats struct {
-	MapBytesRead   int64 // while building the offset map
+	MapBytesRead   int64 // bytes read while building the offset map
 	MapRecordsRead int64
-	BytesRead      int64 // while rewriting
+	BytesRead      int64 // bytes read while rewriting the segments
 	BytesWritten   int64
 	RecordsRead    int64
 	RecordsKept    int64
-	InvalidRecords int64 // without a key; they are dropped
-	Keys           int   // in the offset map
+	InvalidRecords int64 // records without a key, which are dropped
+	Keys           int   // number of keys in the offset map
 	MapFull        bool  // the dirty part did not fit into the map; the next pass handles the rest
 }
 
@@ -31,7 +31,7 @@ type cleanerPass struct {
 	firstUncleanableOffset int64 // the base offset of a segment
 	nowMs                  int64
 	offsets                *offsetMap
-	buffer                 []byte // for reading
+	buffer                 []byte // read buffer
 	output                 []byte
 	throttle               func(bytes int) error
 	stopped                func() error

@@ -107,8 +107,9 @@ func totalSize(segments []CleanableSegment) int64 {
 	return total
 }
 
-// assessClaimed assesses a log again after it has been claimed, because it may have been truncated until then. If the
-// log is no longer due or cannot be assessed, it is released and the result is nil. The next round reports an error.
+// assessClaimed assesses a log again after this goroutine has claimed it, because the log may have been truncated between
+// the first assessment and the claim. If the log is no longer due or cannot be assessed, assessClaimed releases it and
+// returns nil. It drops the error, which the next call of grabFilthiest finds and reports.
 func (c *Cleaner) assessClaimed(old *logToClean) *logToClean {
 	checkpoint, hasCheckpoint := c.Checkpoint(old.log.DataDir(), old.partition)
 	l, err := assess(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())

@@ -10,7 +10,7 @@ import (
 type cleanerThrottle struct {
 	mu        sync.Mutex
 	perSecond float64   // 0 is unlimited
-	free      time.Time // when the bytes counted so far will be within the rate
+	free      time.Time // the time by which the rate allows all bytes counted so far
 	// changed is closed by set to wake goroutines that are waiting at the old rate. It is nil until the next wait.
 	changed chan struct{}
 }

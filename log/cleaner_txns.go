@@ -10,7 +10,7 @@ import (
 // cleanedTransactions tracks transactions while compaction walks a log from its start. It knows which batches belong
 // to aborted transactions, and which markers can be dropped because their transaction has no batch left.
 type cleanedTransactions struct {
-	index AbortedTxnAppender // of the cleaned segment; nil while the offset map is built
+	index AbortedTxnAppender // transaction index of the cleaned segment; nil while the offset map is built
 
 	aborted []AbortedTxn          // aborted transactions that the scan has not reached, by descending first offset
 	ongoing map[int64]*ongoingTxn // aborted transactions that the scan is in the middle of, by producer id

@@ -32,7 +32,7 @@ type dataDir struct {
 	manager *Manager
 	lock    io.Closer // nil if the directory has been offline since startup
 	id      protocol.UUID
-	meta    MetaProperties // as it is on disk; without DirectoryID if the file is missing
+	meta    MetaProperties // contents of meta.properties; DirectoryID is zero if the file is missing
 
 	// home is the location shared by all logs in this directory whose directory name has no suffix.
 	home *location
@@ -48,7 +48,7 @@ type dataDir struct {
 	unfinished     unfinishedLogs
 	warnedMs       atomic.Int64 // when the warn method last logged an error
 
-	failure               atomic.Pointer[StorageError] // why it is offline, or nil
+	failure               atomic.Pointer[StorageError] // why the directory is offline, or nil
 	recoveryPointsChanged atomic.Bool
 	claimed               atomic.Bool // this program last wrote the recovery point checkpoint, see gaps.go
 	rolledUnlisted        atomic.Bool // a log missing from that checkpoint has rolled, see gaps.go
@@ -57,7 +57,9 @@ type dataDir struct {
 	renamed               atomic.Bool // a log directory was renamed, and the rename is not synced yet
 	logCount              atomic.Int64
 
-	recoveryPointsAhead bool // the start found one above the end of its log, or a new gap; used only during the start
+	// recoveryPointsAhead means that the recovery point checkpoint must be rewritten at the end of startup: it has an offset
+	// above the end of its log, or lacks a gap that recovery found (see gaps.go).
+	recoveryPointsAhead bool
 
 	checkpointMu sync.Mutex // held while a checkpoint is written, so an older one never overwrites a newer one
 

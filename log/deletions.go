@@ -11,7 +11,7 @@ import (
 type deletion struct {
 	due  time.Time
 	log  *Log   // the log that owns the file; its directory may be renamed before the removal
-	name string // of the file; "" for the directory of a deleted log
+	name string // file name; "" means the whole directory of a deleted log
 	told bool   // a failure to remove it has been logged
 }
 

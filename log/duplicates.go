@@ -10,7 +10,7 @@ import (
 // duplicateLogs are two logs of the same partition, found at startup. This happens if the broker is killed between the two
 // renames of a move between data directories, or if a data directory was offline while its replica was moved. The log with
 // the later leader epoch is kept or, if the epochs are equal, the longer one. The other is renamed with the suffix -stray,
-// or deleted if it is known to hold the same records.
+// or deleted if it is known to hold the same records as the kept one.
 type duplicateLogs struct{ first, second *Log }
 
 // resolveDuplicates keeps one log of each pair in m.duplicates and retires the other. It runs at the end of startup,

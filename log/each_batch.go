@@ -9,10 +9,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// EachBatch calls fn for each batch up to the current end of the log, beginning with the batch that holds offset from.
-// It is for data that the broker needs completely, like the state of a coordinator. It verifies checksums and skips
-// damaged parts. For each damaged part it calls damaged with the two offsets between which nothing can be read. The
-// batch is valid until fn returns.
+// EachBatch calls fn for each batch up to the current end of the log, beginning with the batch that holds offset from. It is
+// for data that the broker needs completely, like the state of a coordinator. It verifies checksums and skips damaged parts.
+// For each damaged part it calls the function damaged with the range of offsets that cannot be read. The batch is valid
+// until fn returns.
 func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
 	next, stop := max(from, l.logStartOffset.Load()), l.logEndOffset.Load()
 	var w batchWalk
@@ -53,13 +53,13 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(fr
 type batchWalk struct {
 	file File
 	path string
-	size int64 // of the file
+	size int64 // size of the file
 	pos  int64 // file position of the current batch
 	next int64 // offset of the next record wanted
 	end  int64 // offset at which the segment ends
 
 	window []byte
-	at     int64 // file position of the window
+	at     int64 // file position of window[0]
 }
 
 const batchWalkWindow = 1 << 20
@@ -69,7 +69,7 @@ func (w *batchWalk) reset(file File, path string, size, next, end int64) {
 }
 
 func (w *batchWalk) run(fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
-	var failure error // why the batch before could not be read; nil if it could
+	var failure error // why the previous batch could not be read, or nil
 	for w.pos < w.size {
 		batch, last, err := w.batch(w.pos)
 		var corrupt *CorruptBatchError

@@ -137,8 +137,8 @@ func (c *LeaderEpochCache) set(entries []EpochEntry) {
 // offset or after it. It reports whether anything changed. Most calls repeat the newest epoch and cost only one atomic
 // load.
 //
-// A follower assigns the epochs of all batches of a fetch before it writes them. If the write fails, it fetches the same
-// batches and assigns their epochs again, the older ones first.
+// An epoch may be older than the newest entry. A follower assigns the epochs of all batches of a fetch before it writes
+// them. If the write fails, it fetches the same batches and assigns their epochs again, starting with the oldest.
 func (c *LeaderEpochCache) Assign(epoch int32, startOffset int64) (bool, error) {
 	if epoch < 0 || startOffset < 0 {
 		return false, fmt.Errorf("leader epoch %d at offset %d is invalid", epoch, startOffset)

@@ -56,8 +56,9 @@ type StorageError struct {
 	Dir string // the data directory
 	Op  string // what was being done, e.g. "append to my-topic-0"
 	Err error
-	// Temporary says that disk space, memory or descriptors were lacking while one log was created or changed. When
-	// they are available again, the change is finished and the log is back in service, or the log can be created.
+	// Temporary says that disk space, memory or descriptors were lacking while one log was created or changed. Once the
+	// shortage is over, an interrupted change is finished and the log returns to service, and a failed creation can be
+	// retried.
 	Temporary bool
 }
 
@@ -68,8 +69,8 @@ func (e *StorageError) Error() string {
 // Unwrap returns KAFKA_STORAGE_ERROR and the cause.
 func (e *StorageError) Unwrap() []error { return []error{protocol.ErrKafkaStorageError, e.Err} }
 
-// isDiskError reports whether an error means that a disk or file system does not work. Errors that concern one file,
-// and a lack of disk space, memory or descriptors, are not disk errors. Every failed sync is one, because it is then
+// isDiskError reports whether an error means that a disk or file system does not work. Errors that concern one file, and a
+// lack of disk space, memory or descriptors, are not disk errors. Every failed sync is a disk error, because it is then
 // unknown what is on the disk.
 func isDiskError(err error) bool {
 	var failed *syncError

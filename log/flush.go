@@ -160,10 +160,10 @@ type durableWaiter struct {
 	done   func(error)
 }
 
-// WaitDurable calls done when everything below offset has been synced to the disk, or when that has failed. Waiters of
-// all logs of a data directory share syncs. done is called by the directory's flusher, or at once if there is nothing
-// to wait for, and must not block. If another log replaces this one, the call waits for that log instead. If the
-// records are truncated, done gets [ErrTruncated].
+// WaitDurable calls done when everything below offset has been synced to the disk, or when that has failed. One sync can
+// serve the waiting calls of several logs in a data directory. done is called by the directory's [flusher] goroutine, or at
+// once if there is nothing to wait for, and must not block. If another log replaces this one, the call waits for that log
+// instead. If the records are truncated, done gets [ErrTruncated].
 func (l *Log) WaitDurable(offset int64, done func(error)) {
 	l.mu.Lock()
 	if next := l.successor; next != nil && l.closed.Load() {

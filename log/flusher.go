@@ -14,13 +14,13 @@ type flusher struct {
 
 	mu     sync.Mutex
 	flush  map[*Log]int64 // logs to flush, and up to which offset
-	syncs  []*Log         // logs to sync that have waiters
-	soon   map[*Log]bool  // to be synced without waiters
+	syncs  []*Log         // logs to sync for pending WaitDurable calls
+	soon   map[*Log]bool  // logs to sync although no WaitDurable call is pending
 	later  []*Log         // logs whose flush failed for a temporary reason and is repeated later
 	wake   chan struct{}
 	closed bool
 
-	syncing sync.WaitGroup // syncs of logs under way
+	syncing sync.WaitGroup // counts the running syncs of individual logs
 	slots   chan struct{}  // semaphore that limits those syncs
 }
 
@@ -101,7 +101,7 @@ func (f *flusher) step() {
 		}
 		f.mu.Unlock()
 		for l := range soon {
-			l.WaitDurable(l.LogEndOffset(), func(error) {}) // the log reports its failures
+			l.WaitDurable(l.LogEndOffset(), func(error) {}) // the log itself reports a failed sync
 		}
 		f.mu.Lock()
 		syncs := f.syncs

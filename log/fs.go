@@ -53,7 +53,7 @@ type osFile struct{ *os.File }
 
 func (f osFile) OS() *os.File { return f.File }
 
-// Sync is fdatasync where the system has it: the file's length is made durable with its content, its times are not.
+// Sync uses fdatasync where the system has it. That makes the file's content and length durable, but not its timestamps.
 func (f osFile) Sync() error { return platform.SyncData(f.File) }
 
 // OpenFile implements [FS].

@@ -23,8 +23,8 @@ func (f osFile) WritebackError() error {
 	return err
 }
 
-// SyncAll makes everything in the file system that holds name durable. That is faster than syncing very many of its
-// files one by one, which is done where SyncAll does not exist.
+// SyncAll makes everything in the file system that holds name durable. That is faster than syncing very many files one by
+// one, which is what callers do on systems without SyncAll.
 func (OS) SyncAll(name string) error {
 	d, err := os.Open(name)
 	if err != nil {

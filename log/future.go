@@ -84,9 +84,9 @@ func (m *Manager) Futures() iter.Seq[*Log] {
 	}
 }
 
-// divergesAt returns the offset at which the leader epochs of a future log and of the current one diverge. They
-// diverge if the current log has been truncated since its records were copied. Otherwise divergesAt returns the future
-// log's end.
+// divergesAt returns the offset at which the future log l diverges from the current log, judging by their leader epochs. The
+// logs can diverge if the current log was truncated after its records had been copied. If they do not diverge, divergesAt
+// returns the future log's end offset.
 func (l *Log) divergesAt(current *Log) int64 {
 	last := l.LatestEpoch()
 	if last < 0 || l.LogEndOffset() == l.LogStartOffset() {
@@ -122,8 +122,8 @@ func (l *Log) TruncateDiverging(current *Log) error {
 	}
 }
 
-// forgetReplicated drops the transactions that end below the high watermark of the current log. A future log has no high
-// watermark of its own, so without this call it would remember every completed transaction.
+// forgetReplicated removes from the producer state the transactions that end below the high watermark of the current log. A
+// future log has no high watermark of its own, so without this call it would remember every completed transaction.
 func (l *Log) forgetReplicated(highWatermark int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -217,8 +217,9 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	return future, m.retire(current, deleteSuffix)
 }
 
-// checkpointStartOf writes the start offset of a log that replaces another, unless its first segment begins there. It is
-// called before the other log is deleted: until then a start takes the offset from that log, see resolveDuplicates.
+// checkpointStartOf writes the log start offset checkpoint for a log that replaces another. It does nothing if the start
+// offset is the base offset of the first segment. It must be called before the replaced log is deleted: if the broker
+// crashes before the checkpoint is written, startup takes the offset from the replaced log (see resolveDuplicates).
 func (m *Manager) checkpointStartOf(l *Log) {
 	if _, needed := logStartOf(l); !needed {
 		return
@@ -230,8 +231,8 @@ func (m *Manager) checkpointStartOf(l *Log) {
 	}
 }
 
-// CheckpointSwapped writes the checkpoints of the data directory into which a log has been swapped. Until then only
-// those of the old directory have the log's offsets.
+// CheckpointSwapped writes the checkpoints of the data directory into which a log has been swapped. Until it is called, only
+// the checkpoints of the old directory have the log's offsets.
 func (m *Manager) CheckpointSwapped(l *Log) {
 	to := l.location.Load().dir
 	if to.err() != nil {

@@ -19,12 +19,12 @@ import (
 // [Log.gapsBelow]. While gapsBelow is above the recovery point, it is stored as an extra entry in the recovery point
 // checkpoint.
 //
-// Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are
-// not synced. Their checkpoint has no checksumEntry. In that case recovery cannot tell whether a gap is a loss, and
-// accepts it, except for an empty segment that compaction cannot have left (see isLost). The same holds for a log that is
-// not in the checkpoint, because the log may have been moved here by hand. Apache Kafka ignores our entries and drops them
-// when it writes the file. The checksum covers all other entries: if one of them were damaged, gaps that are not losses
-// would seem to lie above the recovery point.
+// Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
+// synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
+// (checksumEntry). In that case recovery cannot tell whether a gap is a loss, and accepts it, except for an empty segment
+// that compaction cannot have left (see isLost). The same holds for a log that is not in the checkpoint, because the log may
+// have been moved here by hand. Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
+// all other entries: if one of them were damaged, gaps that are not losses would seem to lie above the recovery point.
 
 // Names of this program's own checkpoint entries. They contain a colon, so they cannot clash with a topic name.
 const (
@@ -51,7 +51,8 @@ func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	return !ours && len(recoveryPoints) > 0
 }
 
-// claim writes the recovery point checkpoint, unless this program was already the last to write it.
+// claim marks the data directory as last used by this program, which it does by writing the recovery point checkpoint. It
+// does nothing if this program was already the last to write that file.
 func (d *dataDir) claim() error {
 	if d.claimed.Load() {
 		return nil

@@ -17,33 +17,38 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// journal makes batches of many logs durable by one sync. Each log of a data directory has a file of its own, and a
-// producer that waits for the disk would wait for a sync of each. Instead, the ends of all logs that have waiters are
-// copied into the journal, which is synced once. After a power cut the next start takes from the journal what the logs
-// lack, see [logLoad.restore]. Apache Kafka does not look at the files.
+// journal is a write-ahead log that all logs of a data directory share, so that one sync makes the batches of many logs
+// durable. Without it, a producer that waits for durability would need a separate sync for each log that it wrote to.
+// Instead, the unsynced batches of all logs with pending [Log.WaitDurable] calls are copied into the journal, which is
+// synced once. After a power cut, startup copies the batches that the logs have lost back from the journal, see
+// [logLoad.restore]. Apache Kafka ignores the journal's files.
 //
-// The journal has several files. One is written until it is full. Then the logs that it names are synced themselves,
-// and the file is used again. That way its blocks are allocated already, and a sync writes nothing but the records.
+// The journal has several files and writes to one at a time. When that file is full, it is emptied: the logs that have
+// records in it are synced, and the file becomes free for reuse. The blocks of a reused file are already allocated, so a
+// sync has to write only the records.
 //
-// A file begins with [journalHeaderSize] bytes: magic, generation, salt, CRC-32C of the three. The files are read in the
-// order of their generations. Then records, up to the first one that is not sound:
+// A file begins with a header of [journalHeaderSize] bytes: magic, generation, salt, and the CRC-32C of these three. The
+// generation is a counter that gives the order in which the files are read. The salt is a random number that changes with
+// each reuse of the file. The header is followed by records, and reading stops at the first invalid one. Each record holds
+// batches of one log (the columns are position, field and size in bytes):
 //
-//	0 CRC-32C     4   of the salt and of all that follows here, so that records of an earlier use of the file are not sound
-//	4 length      4   of the batches
+//	0 CRC-32C     4   covers the salt and the rest of the record, so records from an earlier use of the file are invalid
+//	4 length      4   size of the batches in bytes
 //	8 partition   4   its highest bit is set if all earlier records of the log are void, see [journal.forget]
 //	12 topic id  16
-//	28 offset     8   the log had everything below when this was written: in its own files, or by earlier records
-//	36 batches        from that offset on
+//	28 offset     8   everything below this offset was already durable, in the log's own files or in earlier records
+//	36 batches        the log's batches, starting at that offset
 //
-// Invariant: if a log's durable offset is above its synced offset, the journal has all batches in between.
+// Invariant: if a log's durableOffset is above its syncedOffset, the journal has all batches in between.
 type journal struct {
 	dir      *dataDir
 	fileSize int64
 
-	mu         sync.Mutex // held over a sync of the journal; may be taken with a log's mu held, not the other way round
+	// mu is held while the journal is synced. It may be locked while a log's mu is held, but not the other way round.
+	mu         sync.Mutex
 	files      []*journalFile
 	current    *journalFile // nil until something is written
-	generation uint64       // of the newest file
+	generation uint64       // generation of the newest file
 	closed     bool
 	oldSynced  bool // the files of an earlier process have been synced
 	buf        []byte
@@ -52,26 +57,27 @@ type journal struct {
 // journalFile is one file of the journal.
 type journalFile struct {
 	name       string
-	file       File // nil until it is written to
+	file       File // nil until this process first writes to the file
 	generation uint64
-	salt       uint64 // differs each time that the file is used
+	salt       uint64 // random; changes each time the file is reused
 	size       int64
-	logs       map[journalKey]bool // that have records here which may still count
-	voidedBy   []*journalFile      // newer files that make records here void; they are not emptied before this one
-	isFull     bool                // it gets no more records, and is to be emptied
-	isOld      bool                // an earlier process has written it
+	logs       map[journalKey]bool // the logs whose records in this file may still be needed
+	voidedBy   []*journalFile      // newer files that void records in this one; they must not be emptied first
+	isFull     bool                // the file accepts no more records and is waiting to be emptied
+	isOld      bool                // an earlier process wrote the file
 	isEmptying bool
-	isFree     bool // nothing in it counts any more
-	isNamed    bool // its name is on the disk
+	isFree     bool // the file holds no needed records and can be reused
+	isNamed    bool // the file's directory entry has been synced
 }
 
-// journalKey identifies a log by ids: a topic that is created again under the same name is another one.
+// journalKey identifies a log by topic id and partition. The topic name would not do, because a deleted topic can be created
+// again under the same name.
 type journalKey struct {
 	topicID   protocol.UUID
 	partition int32
 }
 
-// journalRecord is what the journal has of one log.
+// journalRecord is one record of the journal: consecutive batches of one log, starting at offset.
 type journalRecord struct {
 	offset  int64
 	batches []byte
@@ -81,16 +87,16 @@ const (
 	journalPrefix     = ".barnabas-journal-"
 	journalMagic      = "BNJOUR01"
 	journalHeaderSize = 28
-	journalRecordSize = 36 // without the batches
+	journalRecordSize = 36 // size of a record without its batches
 	journalForgets    = 1 << 31
 
-	// A file is full at this size. Two of them suffice unless the disk is slow.
+	// A file is full at this size. Two files suffice unless the disk is slow.
 	journalFileSize = 16 << 20
 	journalMaxFiles = 4
 
-	// If a log has more bytes than this to sync, that is cheaper than to write them twice.
+	// If a log has more unsynced bytes than this, syncing its own file is cheaper than writing them to the journal as well.
 	journalMaxBytes = 64 << 10
-	journalMaxRound = 4 << 20 // of all logs together
+	journalMaxRound = 4 << 20 // limit for all logs together in one journal write
 )
 
 func newJournal(d *dataDir) *journal {
@@ -101,8 +107,9 @@ func (j *journal) fs() FS { return j.dir.manager.opts.FS }
 
 func journalKeyOf(l *Log) journalKey { return journalKey{l.TopicID(), l.partition.Partition} }
 
-// fileLocked returns the file to write to. It is nil if all files are full and wait until their logs are synced, unless
-// must is set: then there is one more file, which gets only such records while the others are full.
+// fileLocked returns the file to write to. It returns nil if all files are full and still waiting for their logs to be
+// synced. If the argument must is true, it uses an extra file in that case. While the other files are full, only callers
+// that pass true may write to the extra file.
 func (j *journal) fileLocked(must bool) (*journalFile, error) {
 	inUse := 0
 	for _, f := range j.files {
@@ -132,7 +139,7 @@ func (j *journal) fileLocked(must bool) (*journalFile, error) {
 		next = &journalFile{name: j.freeName()}
 	}
 	if err := j.beginLocked(next); err != nil {
-		next.isFree = true // no record in it counts
+		next.isFree = true // the file holds no needed records
 		return nil, err
 	}
 	return next, nil
@@ -194,7 +201,7 @@ func (j *journal) openFile(f *journalFile) error {
 	return err
 }
 
-// emptyFull has all full files emptied. What could not be emptied is tried again by the next call.
+// emptyFull starts emptying all full files, normally in the background. If emptying a file fails, the next call retries it.
 func (j *journal) emptyFull() {
 	var full []*journalFile
 	j.mu.Lock()
@@ -214,7 +221,7 @@ func (j *journal) emptyFull() {
 	}
 }
 
-// empty syncs the logs that a full file names, so that the file can be used again.
+// empty syncs the logs that have records in a full file, so that the file can be reused.
 func (j *journal) empty(f *journalFile) {
 	j.mu.Lock()
 	if slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) }) {
@@ -241,7 +248,8 @@ func (j *journal) empty(f *journalFile) {
 	defer j.mu.Unlock()
 	f.isEmptying = false
 	if err == nil && !j.closed {
-		// Without a header no start reads the file. So a truncation of one of the logs need not be noted in it.
+		// Erase the header, so that startup ignores the file. A later truncation of one of its logs then does not have to
+		// void the records in it.
 		err = j.openFile(f)
 		if err == nil {
 			_, err = f.file.WriteAt(make([]byte, journalHeaderSize), 0)
@@ -267,8 +275,9 @@ func (j *journal) syncAll(logs []*Log) error {
 	})
 }
 
-// unloaded returns the failure of a log in the directory that could not be loaded and may be among those named. The next
-// start may load it, and then needs what the journal has of it.
+// unloaded returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
+// log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
+// need them.
 func (d *dataDir) unloaded(named map[journalKey]bool) error {
 	d.manager.mu.RLock()
 	defer d.manager.mu.RUnlock()
@@ -276,7 +285,7 @@ func (d *dataDir) unloaded(named map[journalKey]bool) error {
 		if failure.Dir != d.path || failure.log == nil {
 			continue
 		}
-		for key := range named { // its topic id may be what cannot be read
+		for key := range named { // compare only partition numbers, because the log's topic id may be unreadable
 			if key.partition == tp.Partition {
 				return failure
 			}
@@ -285,8 +294,9 @@ func (d *dataDir) unloaded(named map[journalKey]bool) error {
 	return nil
 }
 
-// forget makes all records of a log void, because the log is about to be truncated or to leave the directory. The
-// caller holds the log's mu and has set truncating. What the log still needs of the journal must be synced before.
+// forget voids all journal records of a log, so that startup does not restore them. It is called before the log is truncated
+// or leaves the directory. The caller holds the log's mu and has set Log.truncating. If the log keeps batches that are
+// durable only in the journal, the caller must sync them first.
 func (j *journal) forget(l *Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -315,9 +325,10 @@ func (j *journal) forget(l *Log) error {
 	return nil
 }
 
-// syncOldLocked syncs the files of an earlier process, once. It may have been killed when it had made records void and
-// not synced that. A power cut would then bring back records of which this process does not know. If it had
-// erased a header, that file could also come back with a higher generation than the files of this process.
+// syncOldLocked syncs the files that an earlier process left. It does so only once. That process may have been killed after
+// it voided records but before it synced the change. A power cut would then bring back records that this process does not
+// know about. Likewise, a file whose header was erased but not synced could come back with a higher generation than the
+// files of this process.
 func (j *journal) syncOldLocked() error {
 	for _, f := range j.files {
 		if f.isOld && !j.oldSynced {
@@ -330,7 +341,8 @@ func (j *journal) syncOldLocked() error {
 	return nil
 }
 
-// noteVoid notes that a record in the file by has made all earlier records of a log void.
+// noteVoid records that all earlier records of a log have been voided. The last argument is the file that holds the voiding
+// record.
 func (j *journal) noteVoid(key journalKey, by *journalFile) {
 	for _, f := range j.files {
 		if f.logs[key] && f != by && !slices.Contains(f.voidedBy, by) {
@@ -340,7 +352,7 @@ func (j *journal) noteVoid(key journalKey, by *journalFile) {
 	}
 }
 
-// has reports whether the journal has records of a log that count.
+// has reports whether the journal holds records of the log that have not been voided.
 func (j *journal) has(l *Log) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -362,7 +374,7 @@ func (j *journal) close(remove bool) error {
 	defer j.mu.Unlock()
 	j.closed = true
 	var err error
-	j.sortFiles() // a file must outlast the older ones whose records it makes void
+	j.sortFiles() // remove the oldest first, or a crash could leave voided records without the record that voids them
 	for _, f := range j.files {
 		if f.file != nil {
 			f.file.Close()

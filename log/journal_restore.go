@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 )
 
-// read reads the files that an earlier process has left, and returns the records that count. When all logs have been
-// loaded, emptyFull must be called.
+// read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
+// caller must call emptyFull once all logs have been loaded.
 func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 	records := map[journalKey][]journalRecord{}
 	contents := map[*journalFile][]byte{}
@@ -58,18 +58,21 @@ func (j *journal) readRecords(f *journalFile, b []byte, records map[journalKey][
 	}
 }
 
-// restore adds the batches to a segment that the journal has and the segment has lost. The segment ends at next and
-// the following one begins at limit. It reports whether there were any.
+// restore appends to segment s the batches that it has lost but that are still in the journal. The argument next is the
+// offset at which s currently ends, and limit is the base offset of the following segment. restore reports whether it
+// appended anything.
 func (r *logLoad) restore(s *segment, next, limit int64) (restored bool, err error) {
 	if next < r.recoveryPoint {
-		return false, nil // all that the log had was in its own files, and compaction may have removed some of it
+		// Below the recovery point, all batches were synced in the log's own files. Those that are missing may have been
+		// removed by compaction, so they must not be restored.
+		return false, nil
 	}
 	l := r.log
 	pos := s.size.Load()
 	var o *openSegment
 	for _, record := range r.journal[journalKeyOf(l)] {
 		if record.offset > next {
-			break // what was in between is gone
+			break // the batches before this record are lost, so appending it would leave a gap
 		}
 		for b := record.batches; len(b) > 0; {
 			h, err := parseBatchHeader(b, 0)

@@ -5,16 +5,17 @@ import (
 	"hash/crc32"
 )
 
-// journalTail is the end of a log that is to be written to the journal.
+// journalTail describes the batches at the end of a log that are not durable yet and are to be copied to the [journal].
 type journalTail struct {
 	log         *Log
 	truncations uint32
 	segment     *segment
-	from, end   int64 // offsets
-	pos, size   int64 // the same places in the file of the segment
+	from, end   int64 // first offset and end offset of the batches
+	pos, size   int64 // the corresponding positions in the segment's file
 }
 
-// journalTail returns what the journal would need of the log. ok is false if the log has to sync its own files.
+// journalTail returns the part of the log that is not durable yet. ok is false if the journal cannot be used for it, in
+// which case the log has to sync its own files.
 func (l *Log) journalTail() (t journalTail, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -25,7 +26,8 @@ func (l *Log) journalTail() (t journalTail, ok bool) {
 	return t, ok
 }
 
-// write makes the ends of logs durable. It returns the logs for which it has done that, and the others.
+// write makes the newest batches of the given logs durable by copying them to the journal. It returns the logs that are now
+// durable (done) and the logs that have to sync their own files instead (left).
 func (j *journal) write(logs []*Log) (done, left []*Log) {
 	var tails []journalTail
 	size := int64(0)
@@ -33,7 +35,7 @@ func (j *journal) write(logs []*Log) (done, left []*Log) {
 		t, ok := l.journalTail()
 		switch {
 		case t.end <= t.from && l.Err() == nil:
-			done = append(done, l) // another sync came first
+			done = append(done, l) // another sync has already made the batches durable
 		case ok && size < journalMaxRound:
 			tails = append(tails, t)
 			size += t.size - t.pos
@@ -59,7 +61,8 @@ func (j *journal) write(logs []*Log) (done, left []*Log) {
 	return done, left
 }
 
-// raiseJournaled records that the journal has the end of the log. It returns false if that has been cut off since.
+// raiseJournaled raises the log's durable offset after the batches in t have been written to the journal. It returns false,
+// and changes nothing, if the log may have been truncated or replaced since t was taken.
 func (l *Log) raiseJournaled(t *journalTail) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,7 +91,7 @@ func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 		j.buf = append(j.buf, make([]byte, journalRecordSize)...)
 		o, err := t.log.acquire(t.segment, false)
 		if err != nil {
-			return false, nil // the log's own sync will say why
+			return false, nil // the log then syncs its own files, which reports the error
 		}
 		j.buf, err = o.file.appendRange(j.buf, t.pos, t.size-t.pos)
 		o.file.release()
@@ -97,14 +100,15 @@ func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 		}
 		sealJournalRecord(j.buf[start:], f.salt, journalKeyOf(t.log), t.from, false)
 	}
-	// A truncation sets truncating before it calls forget, which waits for mu. So either the truncation is seen here, or
-	// its record follows these.
+	// A truncation sets Log.truncating before it calls journal.forget, which waits for j.mu. So either this check sees the
+	// truncation, or the record that forget writes comes after these records and voids them.
 	for i := range tails {
 		if l := tails[i].log; l.truncating.Load() || l.truncations.Load() != tails[i].truncations {
 			return false, nil
 		}
 	}
-	for i := range tails { // first, because a start can find the records also if their sync fails
+	// Register the logs before writing, because startup may find the records even if their sync fails.
+	for i := range tails {
 		f.logs[journalKeyOf(tails[i].log)] = true
 	}
 	err = j.appendLocked(f)
@@ -130,8 +134,8 @@ func journalChecksum(salt uint64, b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(s[:], progressTable), progressTable, b)
 }
 
-// appendLocked writes what is in buf to the current file and syncs it. After an error nothing is written to the file any
-// more: what the error has left could seem to belong to the next records.
+// appendLocked writes j.buf to the current file and syncs it. After an error the file is marked as full, because bytes left
+// by the failed write could be mistaken for part of later records.
 func (j *journal) appendLocked(f *journalFile) error {
 	_, err := f.file.WriteAt(j.buf, f.size)
 	if err == nil {

@@ -19,14 +19,16 @@ type logLoad struct {
 	dir           string
 	clean         bool // the broker was shut down cleanly
 	recoveryPoint int64
-	logStart      int64 // from the checkpoint, -1 if it is not there
-	highWatermark int64 // also from its checkpoint
+	logStart      int64 // log start offset from the checkpoint; 0 if it has no entry
+	highWatermark int64 // high watermark from the checkpoint
 	note          *progressNote
 	journal       map[journalKey][]journalRecord // journal records of all logs in the data directory
-	failed        bool                           // the page cache may differ from the disk
+	failed        bool                           // a write or sync failed, so the page cache may differ from the disk
 	lostMemory    bool                           // the page cache may have been lost (reboot), and unsynced data with it
-	gapsBelow     int64                          // a gap above both this and the recovery point is a loss, see gaps.go; -1 if unknown
-	compacted     bool                           // there is evidence that the log has been compacted
+	// An offset gap between segments means lost data if it lies above both gapsBelow and the recovery point (see gaps.go).
+	// gapsBelow is -1 if it is unknown.
+	gapsBelow int64
+	compacted bool // there is evidence that the log has been compacted
 
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
@@ -143,8 +145,9 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 	return true, nil
 }
 
-// undoSwaps removes the .swap files from the offset minCleaned on, which are incomplete, and returns the others. It
-// removes the .cleaned files last, because only they tell a start after another crash that a swap is incomplete.
+// undoSwaps removes the incomplete .swap files, which are those with a base offset of minCleaned or higher, and returns the
+// other .swap files. It removes the .cleaned files last: if the broker crashes again, they are the only sign that a swap is
+// incomplete.
 func (r *logLoad) undoSwaps(swaps, cleaned []string, minCleaned int64) (kept []string, err error) {
 	for _, name := range swaps {
 		if base, _, _ := parseSegmentName(name); base < minCleaned {
@@ -166,7 +169,7 @@ func (r *logLoad) undoSwaps(swaps, cleaned []string, minCleaned int64) (kept []s
 	return kept, nil
 }
 
-// removeLeftover removes a file that is no longer needed. If that file alone cannot be removed, it is skipped.
+// removeLeftover removes a file that is no longer needed. An error that concerns only this file is logged and ignored.
 func (r *logLoad) removeLeftover(name string) error {
 	path := filepath.Join(r.dir, name)
 	err := removeIfExists(r.log.fs(), path)

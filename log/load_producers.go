@@ -10,8 +10,9 @@ import (
 // noTxnsDoubted is the value of logLoad.txnsFrom if no transaction index can lack entries.
 const noTxnsDoubted = math.MaxInt64 - 1
 
-// damagedTxnIndexSuffix ends the name of a damaged transaction index until the rebuilt one is on the disk. It tells a
-// start after another crash that the index may lack entries, also below the recovery point.
+// damagedTxnIndexSuffix is the suffix that a damaged transaction index is renamed to. The renamed file is kept as a marker
+// until the rebuilt index is durable. If the broker crashes before that, the marker shows the next startup that the index
+// may lack entries, even below the recovery point.
 const damagedTxnIndexSuffix = TxnIndexSuffix + ".damaged"
 
 // checkTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
@@ -41,8 +42,10 @@ func (r *logLoad) checkTxnIndexes() error {
 	return nil
 }
 
-// markUnindexed marks the transaction index of a segment as damaged if the segment's index files were deleted from
-// outside. Recovery creates the offset index first, so a start after a crash would not see that any file is missing.
+// markUnindexed marks the transaction index of a segment as damaged if an operator or another program has deleted the
+// segment's index files. The missing offset index is the only sign of such a deletion, and recovery recreates that index
+// first. Without the mark, a startup after a crash during recovery would not know that the transaction index must be
+// rebuilt.
 func (r *logLoad) markUnindexed(s *segment) error {
 	if r.recoveryPoint <= s.baseOffset || r.indexed[s.baseOffset] {
 		return nil
@@ -126,8 +129,8 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	newest, _ := p.LatestSnapshot()
 	if n := r.note; n != nil && n.noProducers && r.txnsFrom == noTxnsDoubted && n.base >= 0 && n.logEndOffset <= end && n.logEndOffset >= l.logStartOffset.Load() && newest <= n.logEndOffset {
-		// The log had no producer when its progress note (see progressFile) was written, so the batches before it cannot
-		// matter.
+		// The log had no producers when its progress note (see progressFile) was written, so only the batches after the note
+		// have to be replayed.
 		if err := l.replayProducers(p, r.segments, r.note.logEndOffset, end); err != nil {
 			return err
 		}

@@ -60,23 +60,29 @@ func (r *logLoad) recoverSegments() (int64, error) {
 			r.segments = r.segments[: i+1 : i+1]
 			l.segments.Store(&r.segments)
 		} else if !last && next < limit && r.gapsBelow >= 0 && limit > r.recoveryPoint {
-			// The gap is no loss, and must not count as one after a power cut. A killed truncation leaves such gaps.
+			// This gap between segments is not lost data: a truncation that was interrupted by a kill leaves such gaps.
+			// Record it, so that recovery after a later power cut does not mistake it for a loss (see gaps.go).
 			r.gapsBelow = max(r.gapsBelow, limit)
 		}
 	}
 	return end, nil
 }
 
-// endAfterCleanStop returns the end of the last segment after a clean shutdown. If sound is false, the segment must be
-// recovered. No checksum covers the base offset of a batch, so the end is compared with the recovery point, which a clean
-// shutdown leaves at the log end offset. The two also differ after a truncation into a batch, and if the files were
-// replaced by hand. Recovery cuts nothing then, unless the last batch follows a gap and the recovery point lies in that gap
-// or in the batch: that looks the same as damage.
+// endAfterCleanStop returns the end offset of the last segment after a clean shutdown. If the result sound is false, the
+// segment must be recovered.
+//
+// No checksum covers the base offset of a batch. To detect a damaged one, the end offset is compared with the recovery
+// point, which a clean shutdown sets to the log end offset. The two can also differ without damage: after a truncation into
+// the middle of a batch, or if the files were replaced by hand. In those cases recovery runs but removes nothing, with one
+// exception. If the last batch follows an offset gap and the recovery point lies in that gap or in the batch, recovery
+// cannot tell this from damage.
 func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err error) {
 	end, err = r.log.endOfSegment(s)
 	switch {
 	case end == r.recoveryPoint && end > s.baseOffset:
-		return end, true, nil // also if the offsets of an earlier batch are damaged: recovery would cut the sound ones off
+		// Accept the segment even if an earlier batch has damaged offsets, because recovery would remove the valid batches
+		// after that one.
+		return end, true, nil
 	case err == nil:
 		// A recovery point that another program has written, or that is missing, may be below the end.
 		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.fits(end-1), nil
@@ -99,8 +105,9 @@ func (r *logLoad) isLost(s *segment, end, next int64) bool {
 	return r.gapsBelow >= 0 || s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact
 }
 
-// endsAsItWasLeft reports whether the last segment is damaged only in its middle: the damage is followed by sound
-// batches up to the log end offset of the clean shutdown, and by nothing else. Recovery would cut those batches off.
+// endsAsItWasLeft reports whether the last segment is damaged only in its middle: valid batches follow the damage, and the
+// file ends exactly at the log end offset of the clean shutdown. Such a segment is not recovered, because recovery would
+// remove those valid batches.
 func (r *logLoad) endsAsItWasLeft(s *segment) (bool, error) {
 	o, err := r.log.acquire(s, false)
 	if err != nil {
@@ -134,8 +141,8 @@ func (r *logLoad) mustRecover(i int) bool {
 	return !r.trusts(s, r.segments[i+1].baseOffset)
 }
 
-// trusts reports whether the progress note shows that a segment was complete when the log rolled past it, and the segment
-// is still complete.
+// trusts reports whether a rolled segment can skip recovery. It can if the log's progress note (see [progressFile]) was
+// written after the roll, and the segment still ends at the base offset of the following segment, given as next.
 func (r *logLoad) trusts(s *segment, next int64) bool {
 	if r.note == nil || s.baseOffset >= r.note.base {
 		return false

@@ -49,8 +49,8 @@ type AppendOptions struct {
 
 // AppendInfo says what an append did.
 type AppendInfo struct {
-	FirstOffset    int64 // of the first record; of the earlier copy if Duplicate
-	LastOffset     int64 // of the last record, one before FirstOffset if nothing was appended
+	FirstOffset    int64 // offset of the first record; for a duplicate, its offset in the original batch
+	LastOffset     int64 // offset of the last record; FirstOffset-1 if nothing was appended
 	LogAppendTime  int64 // -1 if the records keep the producer's timestamps
 	LogStartOffset int64
 	MaxTimestamp   int64
@@ -72,7 +72,7 @@ type AbortedTransaction struct {
 type FetchData struct {
 	Region              Region
 	FirstOffset         int64 // the offset asked for
-	NextOffset          int64 // one past the last record in the region; what was asked for if it is empty
+	NextOffset          int64 // one past the last record in the region; FirstOffset if the region is empty
 	LogStartOffset      int64
 	HighWatermark       int64
 	LastStableOffset    int64
@@ -82,9 +82,9 @@ type FetchData struct {
 
 // TimestampOffset is a record found by its timestamp.
 type TimestampOffset struct {
-	Timestamp   int64 // of the record; -1 at a log's ends
-	Offset      int64 // -1 if there is none
-	LeaderEpoch int32 // of the batch; -1 if unknown
+	Timestamp   int64 // the record's timestamp; -1 for TimestampEarliest and TimestampLatest
+	Offset      int64 // -1 if no record matches
+	LeaderEpoch int32 // leader epoch of the record's batch; -1 if unknown
 }
 
 // Log is the record batches of one partition replica. At all times
@@ -107,14 +107,15 @@ type Log struct {
 	segments atomic.Pointer[segmentList]
 	epochs   atomic.Pointer[LeaderEpochCache] // nil until needed
 
-	// Odd while the log end offset and the active segment's size change together.
+	// endVersion is a sequence lock. It is odd while the log end offset and the active segment's size are being changed, so
+	// that readers can retry until they get a matching pair, see [Log.end].
 	endVersion        atomic.Uint32
 	truncations       atomic.Uint32 // incremented before and after readable data is truncated
 	truncating        atomic.Bool   // a truncation is in progress: write no progress note
-	producersSeen     atomic.Bool   // a producer id has been appended, or was known at the start
-	nameChanges       atomic.Uint32 // incremented when files are created or removed, and a power cut must not undo that
-	syncedNameChanges atomic.Uint32 // nameChanges at the beginning of a sync of the directory that has succeeded
-	created           atomic.Bool   // the directory is known to be on the disk
+	producersSeen     atomic.Bool   // a batch with a producer id was appended, or producers were known at startup
+	nameChanges       atomic.Uint32 // counts file creations and removals that need a sync of the directory
+	syncedNameChanges atomic.Uint32 // value of nameChanges when the last successful directory sync began
+	created           atomic.Bool   // the creation of the log's directory has been synced
 	listed            atomic.Bool   // the log is in the recovery point checkpoint
 	closed            atomic.Bool
 	dirty             atomic.Bool // queued to have its progress recorded, see progressFile
@@ -133,7 +134,7 @@ type Log struct {
 	lastFlushMs       atomic.Int64
 	gapsBelow         atomic.Int64 // gaps between segments below this offset or the recovery point are not losses, see gaps.go
 
-	mu        sync.Mutex            // serializes append, roll, truncation, retention; held over an fsync by truncation only
+	mu        sync.Mutex            // serializes append, roll, truncation, retention; only truncation holds it during fsync
 	producers *ProducerStateManager // nil until needed
 	// producersLost means that the producer state was discarded because it included batches that were not written. It must
 	// be loaded again.
@@ -149,19 +150,21 @@ type Log struct {
 	// unknown, or if the journal must not be used.
 	durableIn  *segment
 	durablePos int64
-	cutAt      int64 // the log was last truncated to this offset, maybe into a batch
+	cutAt      int64 // offset of the last truncation, which may lie inside a batch
 
-	// comparedAt is the number of truncations that the current log had when this future log was last compared with it.
+	// comparedAt is used only by a future log (see [Log.IsFuture]). It is the value that the current log's truncations
+	// counter had when the two logs were last compared.
 	comparedAt atomic.Uint32
 
-	snapshotBytes int64 // appended since the newest producer snapshot
+	snapshotBytes int64 // bytes appended since the newest producer snapshot
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.
 	missing int64
 
 	failure atomic.Pointer[StorageError] // why this log alone is offline, or nil
 	rest    func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
-	// The function in the field rest is running and may open segments of the offline log.
+	// finishing is set while the function in the field rest runs. It allows that function to open segments although the log
+	// is offline.
 	finishing atomic.Bool
 	owesTxns  bool // a transaction index lacks entries, see unfinished.go; guarded by mu
 

@@ -29,7 +29,7 @@ type ManagerOptions struct {
 	// ConfigOf returns the settings of a topic. If ConfigOf is nil or returns nil, Config is used.
 	ConfigOf      func(topic string) *Config
 	ClusterID     string               // checked against meta.properties and written to it; "" uses the stored id or a new one
-	NodeID        int32                // treated like ClusterID; negative uses the stored id or 0
+	NodeID        int32                // checked and written like ClusterID; negative uses the stored id or 0
 	ZooKeeper     bool                 // the metadata is in ZooKeeper, so new meta.properties files get version 0
 	IdentifyLater bool                 // meta.properties is written by Identify, not by OpenManager
 	ProducerState *ProducerStateConfig // by default, producer ids expire after a day
@@ -117,10 +117,10 @@ func (o *ManagerOptions) setDefaults() {
 type DirStatus struct {
 	Path   string // as configured
 	ID     protocol.UUID
-	Err    error // why it is offline, or nil
+	Err    error // why the directory is offline, or nil
 	Full   error // a [DiskFullError] if the directory is online but too full for appends, else nil
-	Total  int64 // bytes of its file system, -1 if unknown
-	Usable int64 // bytes free there, -1 if unknown
+	Total  int64 // size of the directory's file system in bytes, -1 if unknown
+	Usable int64 // free bytes in that file system, -1 if unknown
 }
 
 // Manager owns the data directories of a broker and all logs in them.
@@ -153,11 +153,11 @@ type Manager struct {
 	mu      sync.RWMutex
 	logs    map[protocol.TopicPartition]*Log
 	futures map[protocol.TopicPartition]*Log
-	broken  map[protocol.TopicPartition]*brokenLog // could not be loaded
-	absent  map[protocol.TopicPartition]*brokenLog // had records according to the high watermark checkpoint, but have no log
+	broken  map[protocol.TopicPartition]*brokenLog // logs that could not be loaded
+	absent  map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findAbsent
 	strays  []*Log
 
-	duplicates []duplicateLogs // only during the start
+	duplicates []duplicateLogs // partitions with two logs; used only during startup
 	absentDirs []protocol.UUID // see NoteAbsentDirs
 
 	cancel context.CancelFunc
@@ -342,8 +342,8 @@ func (m *Manager) checkIdentities() error {
 	return nil
 }
 
-// Identify writes meta.properties where it is missing or does not name the directory of the
-// metadata store. It is called once, before the manager is used by others.
+// Identify writes meta.properties where it is missing or does not name the directory of the metadata store. It is called
+// once, before other goroutines use the manager.
 func (m *Manager) Identify(clusterID, metadataDir string) {
 	m.clusterID = clusterID
 	for _, d := range m.live() {

@@ -203,7 +203,8 @@ func (l *Log) completeFilesLocked(sync bool) error {
 	if err := l.producers.TakeSnapshot(sync); err != nil {
 		return err
 	}
-	// A start that finds no snapshot after a clean shutdown does not look for open transactions.
+	// Make the snapshot's name durable if a transaction is open. After a clean shutdown, a startup that finds no snapshot
+	// assumes that there are no open transactions.
 	if _, open := l.producers.FirstUnstableOffset(); open && sync {
 		if err := l.fs().SyncDir(l.Dir()); err != nil {
 			return err

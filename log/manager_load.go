@@ -87,8 +87,9 @@ func (m *Manager) load(ctx context.Context) error {
 	return nil
 }
 
-// findStaleEntries finds the entries of the recovery point checkpoint that would be wrong for records that are appended
-// from now on: those of logs that are not in the directory, those above the end of their logs, and those that lack a gap.
+// findStaleEntries finds the entries of the recovery point checkpoint that would be wrong once new records are appended. An
+// entry is stale if its log is not in the directory, if it is above the end of its log, or if recovery found an offset gap
+// that the checkpoint does not record (see gaps.go).
 func (r *dirLoad) findStaleEntries() {
 	d := r.dir
 	d.deleted = make(map[protocol.TopicPartition]bool)
@@ -101,10 +102,11 @@ func (r *dirLoad) findStaleEntries() {
 	}
 }
 
-// lowerRecoveryPoints writes the recovery points at the end of the start, if their file has one above the end of its
-// log. The next start would neither check the batches that are appended below it nor take them from the journal.
+// lowerRecoveryPoints rewrites the recovery point checkpoint at the end of startup if it has an offset above the end of its
+// log. Otherwise new batches below that offset would count as synced: after a crash, recovery would neither check them nor
+// restore them from the journal.
 func (d *dataDir) lowerRecoveryPoints() {
-	// The file of another program is replaced soon in any case, and before the journal is used.
+	// A checkpoint that another program wrote can wait: it is rewritten soon anyway, and always before the journal is used.
 	if !d.recoveryPointsAhead || !d.claimed.Swap(false) {
 		return
 	}
@@ -114,8 +116,8 @@ func (d *dataDir) lowerRecoveryPoints() {
 	}
 }
 
-// prepare reads the files that belong to the directory itself. It removes the marker of the clean shutdown, because a
-// crash from now on makes the marker wrong.
+// prepare reads the files that belong to the directory itself. It removes the marker of the clean shutdown, so that a later
+// crash is not mistaken for a clean shutdown.
 func (r *dirLoad) prepare() error {
 	fsys, d := r.manager.opts.FS, r.dir
 	clean, epoch, err := readCleanShutdown(fsys, d.path)
@@ -144,7 +146,8 @@ func (r *dirLoad) prepare() error {
 	r.recoveryPoints = r.readCheckpoint(d.recoveryPoints)
 	others := writtenByOthers(r.recoveryPoints)
 	d.claimed.Store(!others && len(r.recoveryPoints) > 0)
-	// Apache Kafka leaves our files there. They would count again once we have written the recovery points.
+	// Remove the outdated journal and progress files. If Apache Kafka has run on this directory, it has left them in place,
+	// and they would appear valid again as soon as this program writes the recovery point checkpoint.
 	if clean || others {
 		outdated := journals
 		if clean {
@@ -347,8 +350,8 @@ func (r *dirLoad) leaveOut(l *Log, err error) {
 // brokenLog is a log that could not be loaded, or is absent.
 type brokenLog struct {
 	StorageError
-	log       *Log                      // to be deleted with its topic; nil if absent
-	offsets   map[*CheckpointFile]int64 // its entries in the checkpoints
+	log       *Log                      // kept so that it can be deleted with its topic; nil if absent
+	offsets   map[*CheckpointFile]int64 // the log's offset in each checkpoint file at startup
 	gapsBelow int64                     // see gaps.go
 }
 

@@ -17,7 +17,7 @@ type offsetMap struct {
 }
 
 const (
-	offsetMapParts     = 64 // by the 6 highest bits of the hash
+	offsetMapParts     = 64 // the 6 highest bits of a key's hash select the part
 	offsetMapPartBits  = 6
 	offsetMapSlotSize  = 24
 	offsetMapFirstSize = 16 // initial number of slots in a part

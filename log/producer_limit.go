@@ -54,7 +54,8 @@ func (m *Manager) RunProducerLimit() {
 	m.opts.Logger.Warn("Too many producer ids are in use, the oldest are forgotten", "limit", limit, "forgotten", forgotten)
 }
 
-// fairLimit returns the largest number to which each of counts can be limited so that their sum is at most total.
+// fairLimit returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at
+// most total.
 func fairLimit(counts []int, total int) int {
 	counts = slices.Sorted(slices.Values(counts))
 	for i, n := range counts {

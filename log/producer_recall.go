@@ -31,8 +31,8 @@ func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below
 	return err
 }
 
-// scanTail calls the function see, oldest batch first, for each batch in roughly the last size bytes before the offset
-// given as below.
+// scanTail calls the callback for each batch in roughly the last size bytes that precede the offset in the argument below.
+// It visits the oldest batch first.
 func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *protocol.RecordBatch)) error {
 	i := segments.floor(below - 1)
 	if i < 0 {

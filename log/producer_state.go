@@ -24,8 +24,8 @@ type ProducerStateConfig struct {
 // CompletedTxn is a transaction whose marker has been appended.
 type CompletedTxn struct {
 	ProducerID  int64
-	FirstOffset int64 // of its first data batch
-	LastOffset  int64 // of its marker
+	FirstOffset int64 // offset of the transaction's first data batch
+	LastOffset  int64 // offset of the transaction's marker
 	Aborted     bool
 }
 
@@ -88,7 +88,7 @@ type producerTable struct {
 
 	// Both lists are sorted by first offset.
 	ongoing      []openTxn
-	unreplicated []openTxn // completed by a marker that is not yet below the high watermark
+	unreplicated []openTxn // transactions whose marker is not yet below the high watermark
 
 	// The changes that Prepare has collected and Commit will apply. The slices are reused across appends.
 	pending   []pendingProducer
@@ -100,7 +100,7 @@ type producerTable struct {
 type openTxn struct {
 	producerID  int64
 	firstOffset int64
-	lastOffset  int64 // of the marker, or -1 while the transaction is ongoing
+	lastOffset  int64 // offset of the marker, or -1 while the transaction is ongoing
 }
 
 // batchMetadata is what is remembered of one batch: 24 bytes.
@@ -128,7 +128,7 @@ func decrementSequence(sequence, by int32) int32 {
 // producer is the state of one producer id: 144 bytes, one allocation.
 type producer struct {
 	lastTimestamp    int64
-	txnFirstOffset   int64 // of its open transaction, or -1
+	txnFirstOffset   int64 // first offset of the producer's open transaction, or -1
 	coordinatorEpoch int32 // -1 if no marker was seen
 	epoch            int16 // -1 if nothing was seen
 	batchCount       uint8
@@ -193,8 +193,8 @@ func (p *producer) update(next *producer) {
 	p.coordinatorEpoch, p.txnFirstOffset, p.lastTimestamp = next.coordinatorEpoch, next.txnFirstOffset, next.lastTimestamp
 }
 
-// pendingProducer is the state that a producer will have once the append is written. Its next field starts as a copy of
-// the current state, but holds only the new batches.
+// pendingProducer is the state that a producer will have once the append is written. The field named next starts as a copy
+// of the current state, but holds only the new batches.
 type pendingProducer struct {
 	producerID   int64
 	known        *producer // its current state, nil if new

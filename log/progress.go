@@ -22,14 +22,14 @@ const progressName = ".barnabas-progress"
 // worthless. The file therefore begins with the kernel's boot id. If the id has changed, recovery trusts only the recovery
 // point.
 //
-// After a failed sync the page cache cannot be trusted either: the kernel drops pages that it could not write, or
-// keeps them and never writes them. Then the file gets another magic at its beginning, and the next start checks
-// everything above the recovery points and writes it again.
+// After a failed sync the page cache cannot be trusted either: the kernel drops pages that it could not write, or keeps them
+// and never writes them. In that case the magic at the start of the file is replaced with progressFailed, and the next start
+// checks everything above the recovery points and writes it again.
 //
 // The file is append-only. It has a header with the magic and the boot id, followed by records:
 //
-//	0 CRC-32C   4   of what follows the length
-//	4 length    2   of what follows
+//	0 CRC-32C   4   checksum of the note
+//	4 length    2   size of the note in bytes
 //	6 the note, see [progressNote]
 //
 // An incomplete record marks the end of the file. If a log has several records, the last one is used.
@@ -42,8 +42,8 @@ type progressFile struct {
 	file   File
 	size   int64
 	buf    []byte
-	failed bool   // nothing is noted any more
-	kept   []byte // records with which each new file begins, see keep
+	failed bool   // the directory has failed, so no more notes are written
+	kept   []byte // encoded notes that are copied into each new file, see progressFile.keep
 }
 
 const (
@@ -58,14 +58,14 @@ type progressNote struct {
 	partition    protocol.TopicPartition
 	topicID      protocol.UUID
 	logEndOffset int64
-	base         int64 // of the active segment; -1 if nothing above the recovery point may be trusted
-	size         int64 // of the active segment
+	base         int64 // base offset of the active segment; -1 if nothing above the recovery point may be trusted
+	size         int64 // size of the active segment in bytes
 	noProducers  bool  // no producer was known
 	epochs       []EpochEntry
 }
 
-// Values of progressNote.base for a log that no start has checked since the page cache was lost, or since the directory
-// failed.
+// Special values of progressNote.base for a log that could not be loaded. They tell a later startup that the log has not
+// been checked since the page cache was lost (baseLostMemory) or since the directory failed (baseFailed).
 const (
 	baseLostMemory = -2
 	baseFailed     = -3
@@ -229,8 +229,9 @@ func (p *progressFile) recovered() {
 	p.failed = false
 }
 
-// keep puts a note at the beginning of each new file. It is called during the start, for a log that could not be loaded.
-// The file that the start has read says the same until it is replaced.
+// keep stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
+// that could not be loaded, so that the next startup still knows to check that log. Nothing has to be written now, because
+// the existing file leads to the same check.
 func (p *progressFile) keep(n progressNote) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

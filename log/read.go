@@ -18,7 +18,8 @@ func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (Fet
 		seen := l.seen()
 		data, err := l.read(offset, maxBytes, upTo, minOneBatch)
 		if upTo == UpToLastStable && err == nil && (seen.truncating || l.truncations.Load() != seen.truncations) {
-			// An abort marker may have been cut off with its index entry, while the last stable offset was still above.
+			// A truncation ran during the read, so retry. It may have removed an abort marker and its index entry after the
+			// last stable offset was loaded, and the aborted records would then appear to be committed.
 			data.Region.Release()
 			err = errSegmentGone
 		}

@@ -19,15 +19,16 @@ type segmentRecovery struct {
 	trustedOffset int64 // the recovery point
 	trustedPos    int64 // file position from the progress note
 
-	// The log ended at the offset knownEnd when the segment had knownSize bytes. knownSize is 0 if nothing is known.
+	// knownEnd and knownSize come from the clean shutdown or from the progress note (see [progressFile]): the log end offset
+	// was knownEnd when the segment had knownSize bytes. knownSize is 0 if nothing is known.
 	knownEnd, knownSize int64
 	// notedEpochs are the leader epochs of the progress note. They are right for the batches below trustedPos.
 	notedEpochs LeaderEpochCache
 
-	// The base offset of the next segment, or the largest offset if there is none. Batches of this segment at or above
-	// it had been cut off before the next segment was begun, and must not come back.
+	// limit is the base offset of the next segment, or the largest int64 if there is none. If this segment has batches at or
+	// above limit, they were truncated before the next segment was created and a crash brought them back. They are removed.
 	limit      int64
-	overlapped bool // there were such batches
+	overlapped bool // the segment had batches at or above limit
 
 	markers bool // the scanned batches include transaction markers
 
@@ -246,7 +247,7 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) 
 		return offsetsError(o.path, h, "the segment begins at", r.segment.baseOffset)
 	case h.lastOffset >= r.limit:
 		if _, err := r.checkFollowing(scan, next); err != nil {
-			return err // the base offset is damaged: the batches of a truncated tail are in order
+			return err // the base offset is damaged; batches left by a truncation would be in order
 		}
 		r.overlapped = true
 		return offsetsError(o.path, h, "the next segment begins at", r.limit)
@@ -269,11 +270,13 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) 
 	return err
 }
 
-// checkFollowing compares a batch with what follows it, because its checksum does not cover the base offset, and a
-// trusted batch can have a damaged length too. doubted says that the length may be wrong.
+// checkFollowing compares a batch with what follows it. This finds two kinds of damage that would otherwise be missed: a
+// wrong base offset, which the checksum does not cover, and a wrong length in a trusted batch, whose checksum is not
+// verified. The result doubted means that the length may be wrong.
 //
-// A gap before the batch is no damage: compaction leaves gaps, and the header of a compressed legacy message has only
-// its last offset. The offsets are too high only if what follows says that they belong into that gap.
+// An offset gap before the batch does not prove damage: compaction leaves gaps, and the header of a compressed legacy
+// message has only its last offset. The batch's offsets count as too high only if the next batch, or the known end of the
+// log, shows that they belong inside that gap.
 func (r *segmentRecovery) checkFollowing(scan *batchScanner, next int64) (doubted bool, err error) {
 	h := &scan.header
 	endWithoutGap := next + (h.lastOffset - h.baseOffset + 1)
@@ -312,7 +315,8 @@ func (r *segmentRecovery) verify(scan *batchScanner) ([]byte, error) {
 	return b, nil
 }
 
-// offsetsError returns the error for a batch whose offsets contradict another offset, which but describes.
+// offsetsError returns the error for a batch whose offsets contradict another offset. The string argument describes that
+// other offset, as in "the next segment begins at".
 func offsetsError(path string, h *batchHeader, but string, offset int64) error {
 	err := fmt.Errorf("%w: %d to %d, but %s %d", errBatchOffsets, h.baseOffset, h.lastOffset, but, offset)
 	return &CorruptBatchError{Path: path, Pos: h.pos, Err: err}
@@ -354,9 +358,9 @@ func (l *Log) epochsInSegment(s *segment, epochs *LeaderEpochCache) error {
 	}
 }
 
-// endOfSegment returns the offset after the last batch of a segment that was closed cleanly, with the help of its
-// index. A [CorruptBatchError] means that the segment is damaged. With errBatchOffsets the offset is returned too: it is
-// right if the damage is in an earlier batch.
+// endOfSegment returns the offset after the last batch of a segment that was closed cleanly, with the help of its index. A
+// [CorruptBatchError] means that the segment is damaged. If the error wraps errBatchOffsets, the offset is returned as well,
+// and is correct unless the last batch is the damaged one.
 func (l *Log) endOfSegment(s *segment) (int64, error) {
 	size := s.size.Load()
 	if size == 0 {

@@ -114,8 +114,8 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 		return nil, err
 	}
 	l.setSegmentsLocked(append(slices.Clip(segments), s))
-	// After a truncation into a batch the segment can begin below the recovery point. A later process would then take its
-	// name for synced.
+	// After a truncation into the middle of a batch, the new segment can begin below the recovery point. After a restart the
+	// broker would assume that the directory entry of such a segment is already durable, so sync it now.
 	if base < l.logEndOffset.Load() {
 		if err := l.fs().SyncDir(l.Dir()); err != nil {
 			return nil, err

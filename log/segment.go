@@ -36,14 +36,14 @@ type segment struct {
 	// The fields below are guarded by the log's lock, except for maxTimestamp of inactive segments, which does not
 	// change once it is known.
 
-	maxTimestamp       atomic.Int64 // the largest so far, or timestampUnknown
-	maxTimestampOffset int64        // last offset of the batch that has it
+	maxTimestamp       atomic.Int64 // largest timestamp in the segment, or timestampUnknown
+	maxTimestampOffset int64        // last offset of the batch with maxTimestamp
 	firstTimestamp     int64        // max timestamp of the first batch; segment.ms counts from it
-	created            int64        // ms; segment.ms counts from here if the first append has no timestamp
+	created            int64        // creation time in ms; segment.ms counts from it if the first batch has no timestamp
 	timeDirty          bool         // maxTimestamp may lack its entry in the time index
 	inNewDir           bool         // the directory was created with this segment, and its indexes have not been loaded yet
-	bytesSinceIndex    int64        // since the last index entry
-	jitter             int64        // ms; subtracted from segment.ms
+	bytesSinceIndex    int64        // bytes appended since the last offset index entry
+	jitter             int64        // random milliseconds that are subtracted from segment.ms
 }
 
 func newSegment(baseOffset, nowMs int64) *segment {
@@ -134,7 +134,7 @@ type openSegment struct {
 	log     *Log
 	segment *segment
 	file    *openFile
-	path    string      // of the .log file when it was opened, for messages
+	path    string      // path of the .log file when it was opened, for messages
 	used    atomic.Bool // used since the segment cache last cleared this flag
 	doubted atomic.Bool // the index was found to be wrong
 
@@ -142,7 +142,7 @@ type openSegment struct {
 	// complete.
 	indexes atomic.Pointer[activeIndexes]
 
-	cache indexCache // of the offset index file, while indexes is nil
+	cache indexCache // caches parts of the offset index file; used while the field indexes is nil
 
 	// limits caches the file positions of the high watermark and the last stable offset, from the last time that each was
 	// looked up in this segment.
@@ -150,8 +150,8 @@ type openSegment struct {
 }
 
 type activeIndexes struct {
-	// The time index file is always written before the offset index file. Recovery relies on it for the largest timestamp
-	// up to the last entry of the offset index.
+	// The time index file is always written before the offset index file. So recovery can rely on the time index for the
+	// largest timestamp up to the last entry of the offset index.
 	offsets, times *sparseIndex
 	lastTime       indexEntry // the newest time entry; key noTimestamp if there is none
 }

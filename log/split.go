@@ -12,29 +12,33 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264).
-// Such a segment can be read, but compaction fails on it and recovery would cut it. So a start splits it:
+// The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264). Such a
+// segment can be read, but compaction fails on it and recovery would cut it. So it is split at startup:
 //
 //  1. The batches from the first one that does not fit are copied to a temporary file, which is synced.
 //  2. The transaction indexes of both parts are marked as damaged, and the segment's indexes are removed.
-//  3. The copy gets the name of a segment.
-//  4. A copy of the other batches replaces the segment. A power cut during a truncation could leave a damaged tail.
+//  3. The temporary file is renamed and becomes a new segment.
+//  4. The original segment is replaced with a copy of the batches that fit. It is not truncated in place, because a power
+//     cut during a truncation could leave a damaged tail.
 //
-// Each step is durable before the next begins. A start after a crash repeats the split, or finds the first copy and
-// goes on with step 4. Recovery then rebuilds the indexes of both parts.
+// Each step is durable before the next begins. After a crash, startup either repeats the split, or finds the new segment
+// from step 3 and continues with step 4. Recovery then rebuilds the indexes of both parts.
 
-// splitWideSegments splits the segments whose offsets are too far apart. The cleaner never wrote the last segment, so
-// such an offset there is damage.
+// splitWideSegments splits the segments whose offsets are too far apart. It skips the last segment: the cleaner never writes
+// that one, so an out-of-range offset in it can only be damage.
 func (r *logLoad) splitWideSegments() error {
-	for i := 0; i < len(r.segments)-1; i++ { // a new segment is examined next
+	for i := 0; i < len(r.segments)-1; i++ { // a segment created by a split is examined in the next iteration
 		s, next := r.segments[i], r.segments[i+1]
-		// The copy of an interrupted split can begin within the reach of s. Then only the mark of step 2 is left as a sign.
+		// After an interrupted split, the new segment may begin less than 2^31 offsets after s, so that s no longer looks
+		// too wide. The damaged-index mark from step 2 is then the only sign of the split.
 		wide := !s.fits(next.baseOffset - 1)
 		if !wide && !slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
 			continue
 		}
 		pos, base, err := r.findSplit(s, next)
-		r.compacted = r.compacted || wide || pos >= 0 // only compaction spreads offsets so far, and a split may leave s empty
+		// Only compaction spreads offsets this far apart. Record that, because a split may leave s empty, and recovery may
+		// treat an empty segment of an uncompacted log as lost data.
+		r.compacted = r.compacted || wide || pos >= 0
 		if err = errors.Join(err, r.log.closeSegmentLocked(s)); err == nil && pos >= 0 {
 			err = r.split(i, pos, base)
 		}
@@ -45,9 +49,9 @@ func (r *logLoad) splitWideSegments() error {
 	return nil
 }
 
-// findSplit returns the file position of the first batch that does not fit into s, and the base offset of a segment for
-// it. pos is -1 if all batches fit. It is also -1 if the segment is damaged: the checksum does not cover the base offset
-// of a batch, so a far offset is believed only if all offsets ascend and stay below the next segment.
+// findSplit returns the file position of the first batch that does not fit into s, and the base offset of a segment for it.
+// pos is -1 if all batches fit. It is also -1 if the segment is damaged: the checksum does not cover the base offset of a
+// batch, so an out-of-range offset is accepted as real only if all offsets ascend and stay below the next segment.
 func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 	l := r.log
 	if end, err := l.endOfSegment(s); err == nil && (end == s.baseOffset || s.fits(end-1)) {
@@ -87,7 +91,8 @@ func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 	}
 }
 
-// baseOfSplit returns the base offset of a segment that begins with the batch h. The batches before it end at end.
+// baseOfSplit returns the base offset of a segment that begins with the batch h. The argument end is the offset that follows
+// the previous batch.
 func baseOfSplit(h *batchHeader, end int64) int64 {
 	lowest := h.lastOffset - math.MaxInt32
 	if h.magic < 2 || lowest <= end {

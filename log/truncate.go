@@ -110,7 +110,8 @@ func (l *Log) truncateLocked(offset int64) error {
 	cut.kept.size.Store(cut.size)
 	l.logEndOffset.Store(offset)
 	l.endVersion.Add(1)
-	l.truncations.Add(1) // again, for a sync that has read the new number and the old end
+	// Increment again, because a concurrent sync may have read the new counter together with the old end offset.
+	l.truncations.Add(1)
 	return l.finishLocked("truncate", cut.finish)
 }
 
@@ -192,7 +193,7 @@ func (l *Log) distrust(offset int64) error {
 	l.recoveryPoint.Store(min(recoveryPoint, offset))
 	if offset < recoveryPoint && !l.IsFuture() {
 		if err := l.manager.checkpointRecoveryPoints(dir); err != nil {
-			// Nothing has been cut off, and the next try must write the checkpoint again.
+			// Nothing has been truncated yet. Restore the old values, so that a retry writes the checkpoint again.
 			l.gapsBelow.Store(gapsBelow)
 			l.recoveryPoint.Store(recoveryPoint)
 			dir.recoveryPointsChanged.Store(true)
@@ -215,7 +216,7 @@ func (l *Log) lowerStartLocked(offset int64) error {
 	if l.IsFuture() {
 		return nil
 	}
-	dir.checkpointMu.Lock() // waits for a checkpoint that may have the old offset
+	dir.checkpointMu.Lock() // waits for a checkpoint write in progress, which may have the old offset
 	written, err := dir.logStarts.Read()
 	dir.checkpointMu.Unlock()
 	if err == nil && written[l.partition] <= offset {
@@ -415,7 +416,7 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.successor != nil { // it may have taken over the log start offset already
+	if l.successor != nil { // the replacing log may already have copied the log start offset
 		return l.logStartOffset.Load(), ErrStaleLeaderEpoch
 	}
 	highWatermark := l.highWatermark.Load()

@@ -19,8 +19,8 @@ import (
 //	26 last stable offset  8
 type AbortedTxn struct {
 	ProducerID       int64
-	FirstOffset      int64 // of the transaction's first batch
-	LastOffset       int64 // of its abort marker
+	FirstOffset      int64 // offset of the transaction's first batch
+	LastOffset       int64 // offset of the transaction's abort marker
 	LastStableOffset int64 // the last stable offset once the marker is replicated
 }
 
@@ -84,7 +84,7 @@ type TransactionIndex struct {
 	mu         sync.Mutex // guards the fields below; they are changed only with the log's lock held too
 	path       string
 	size       int64        // bytes of entries in the file; -1 until the file has been read
-	lastOffset int64        // of the newest entry in the file, or -1
+	lastOffset int64        // LastOffset of the newest entry in the file, or -1
 	owed       []AbortedTxn // entries that are not in the file yet, see [TransactionIndex.owe]
 }
 
@@ -255,9 +255,9 @@ func (x *TransactionIndex) CollectAbortedTxns(dst []AbortedTxn, fetchOffset, upp
 		if t.LastOffset >= fetchOffset && t.FirstOffset < upperBound {
 			dst = append(dst, t)
 		}
-		// Transactions that end later begin at or after the last stable offset of this entry. A follower's entry can
-		// have a value that is too high, see [producerTable.lastStableOffset]: Apache Kafka writes such entries, and
-		// earlier versions of this program did.
+		// Transactions that end later begin at or after the last stable offset of this entry. That value is capped here
+		// because it can be too high in entries that a follower wrote, if the follower ran Apache Kafka or an earlier
+		// version of this program. See [producerTable.lastStableOffset].
 		done = min(t.LastStableOffset, t.LastOffset+1) >= upperBound
 		return !done
 	})

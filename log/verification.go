@@ -15,7 +15,7 @@ type Verification struct {
 	producerID int64
 	epoch      int16
 	void       bool // guarded by log.mu
-	index      int  // in log.verifications, until it ends; guarded by log.mu
+	index      int  // position in log.verifications until End is called; guarded by log.mu
 }
 
 // firstSequence records the lowest sequence number seen from a producer that the log does not know yet. It covers batches
@@ -88,9 +88,10 @@ func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
 	l.firstSequences[producerID] = s
 }
 
-// checkFirstSequenceLocked refuses a batch of a producer that the log does not know yet if an earlier batch of the
-// producer was refused, because its transaction or its schemas could not be verified, or it could not be written.
-// Otherwise the earlier batch could not be appended when it is sent again.
+// checkFirstSequenceLocked keeps the first batches of a new producer in order. A producer's batch may be refused because its
+// transaction or its schemas could not be verified, or because it could not be written. Until that batch is sent again, this
+// function refuses the producer's later batches. If one of them were accepted, the retry of the earlier batch would fail as
+// out of order.
 func (l *Log) checkFirstSequenceLocked(producers *ProducerStateManager, h *protocol.RecordBatch) error {
 	s, ok := l.firstSequences[h.ProducerID]
 	if ok && !producers.knows(h.ProducerID) && h.ProducerEpoch == s.epoch && h.BaseSequence > s.sequence {
