@@ -17,7 +17,7 @@ type Broker struct {
 	Endpoints   []Endpoint
 	// Rack is empty if the broker has none.
 	Rack string
-	// Features are the versions the broker supports.
+	// Features lists the feature levels that the broker supports.
 	Features []FeatureRange
 	// LogDirs are the ids of the online log directories, and of missing directories that may still hold partitions of the
 	// broker.

@@ -89,8 +89,9 @@ type ConfigSchema interface {
 	// IsList reports whether the key's value is a list, as ConfigAppend and ConfigSubtract require. It returns false for
 	// unknown keys.
 	IsList(t ResourceType, key string) bool
-	// DefaultValue returns the value of a key for a resource of type t that has not set it: the static value of this
-	// broker, else Kafka's default. ConfigAppend and ConfigSubtract start from this value if the key is not set.
+	// DefaultValue returns the value of a key for a resource of type t that has not set it: the value in this broker's
+	// static configuration, or else Kafka's default. ConfigAppend and ConfigSubtract start from this value if the key is not
+	// set.
 	DefaultValue(t ResourceType, key string) (string, bool)
 	// Validate checks the complete set of values that the resource would have after a change. The argument old holds its
 	// current values. Its error is sent to the client: a *protocol.Error, or a plain error that becomes INVALID_CONFIG

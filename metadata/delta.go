@@ -12,8 +12,8 @@ type Delta struct {
 	// a subscriber.
 	Before, After *Image
 
-	TopicsCreated []*Topic // as in After
-	TopicsDeleted []*Topic // as in Before
+	TopicsCreated []*Topic // the topics as they are in the image After
+	TopicsDeleted []*Topic // the topics as they were in the image Before
 	// Partitions are the created and the changed ones, including those of created topics. Partitions of deleted topics
 	// are not listed. An existing topic never loses partitions.
 	Partitions []PartitionDelta
@@ -34,9 +34,9 @@ type Delta struct {
 
 // PartitionDelta is one partition that was created or changed.
 type PartitionDelta struct {
-	Topic     *Topic // as in After
+	Topic     *Topic // the topic as it is in the new image
 	Partition int32
-	Before    *Partition // nil if created
+	Before    *Partition // nil if the partition is new
 	After     *Partition
 }
 

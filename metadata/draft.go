@@ -25,8 +25,8 @@ type Draft struct {
 	token *draftToken
 
 	topics    map[protocol.UUID]*Topic // copies that this draft owns and may modify
-	edits     map[string]*Topic        // by name; nil means that the topic was removed
-	removed   []*Topic                 // as in base
+	edits     map[string]*Topic        // changed topics by name; nil means that the topic was removed
+	removed   []*Topic                 // removed topics, as they were in the base image
 	configs   map[ConfigResource]*configSet
 	quotas    map[QuotaEntity]*quotaSet
 	brokers   map[int32]struct{} // ids of the brokers that this draft has changed

@@ -72,7 +72,8 @@ func (m *Image) Version() int64 { return m.version }
 // ClusterID is the id of the cluster, empty until there is one.
 func (m *Image) ClusterID() string { return m.clusterID }
 
-// Recovery is the id of the last [RecoveryRecord], zero if the metadata was never recovered from one node.
+// Recovery returns the id of the last [RecoveryRecord]. It is zero unless the cluster once lost its quorum and its metadata
+// was restored from a single node's copy.
 func (m *Image) Recovery() protocol.UUID { return m.recovery }
 
 // ControllerID is the id of the controller, -1 if none is known.

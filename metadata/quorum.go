@@ -8,7 +8,7 @@ import (
 
 // Quorum describes the nodes that keep the metadata, as one of them sees it.
 type Quorum struct {
-	LeaderID      int32 // -1 for none, or none known
+	LeaderID      int32 // -1 if there is no leader or it is unknown
 	LeaderEpoch   int32 // grows with each new leader
 	HighWatermark int64 // first entry of the metadata log that is not known to be on a majority of the voters
 	Voters        []QuorumReplica

@@ -15,7 +15,7 @@ type ReplicaCommand struct {
 	IsNew bool
 
 	// The remaining fields apply only when the replica is stopped.
-	LeaderEpoch  int32 // as the controller knows it; -1 stops the replica whatever its epoch is
+	LeaderEpoch  int32 // the controller's leader epoch for the partition; -1 stops the replica in any epoch
 	Delete       bool  // also delete the log
 	TopicDeleted bool
 }

@@ -158,7 +158,7 @@ type CreateTopicResult struct {
 	ID                protocol.UUID
 	Partitions        int32
 	ReplicationFactor int16
-	Configs           map[string]string // set explicitly
+	Configs           map[string]string // only the keys that were set explicitly
 	Err               error
 }
 
@@ -228,7 +228,7 @@ type ISRMember struct {
 type AlterPartitionResult struct {
 	TopicID   protocol.UUID
 	Partition int32
-	State     *Partition // nil with an error
+	State     *Partition // nil if Err is set
 	Err       error
 }
 

@@ -78,8 +78,8 @@ type Partition struct {
 	ISR []int32
 	// Adding and Removing are the replicas that a reassignment in progress adds and removes. Otherwise they are nil.
 	Adding, Removing []int32
-	// Directories are the log directories of Replicas, index by index (KIP-858). nil means that none is known. The zero
-	// id, DirectoryMigrating, means the same for one replica.
+	// Directories are the log directories of Replicas, index by index (KIP-858). nil means that none is known. The zero id,
+	// DirectoryMigrating, means that the directory of that one replica is unknown.
 	Directories []protocol.UUID
 
 	Leader int32

@@ -11,9 +11,9 @@ import (
 // incarnation (a restarted process) of the broker gets that version as its broker epoch, or its previous epoch plus one if
 // that is higher.
 //
-// An earlier incarnation that is still in ISRs is first removed from them, as if it had been fenced, because the new one
-// may have lost records. If it is the only in-sync replica, it stays and keeps the leadership, in a new leader epoch
-// unless it stopped cleanly (KIP-966).
+// An earlier incarnation that is still in ISRs is first removed from them, as if it had been fenced, because the new one may
+// have lost records. If the broker is the only in-sync replica, it stays in the ISR and keeps the leadership. The leader
+// epoch is then raised unless the broker stopped cleanly (KIP-966).
 func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistration, version int64) ([]metadata.Record, int64, error) {
 	if r.ClusterID != "" && r.ClusterID != m.ClusterID() {
 		return nil, 0, protocol.Errorf(protocol.ErrInconsistentClusterID, "Expected cluster ID %s, but got cluster ID %s", m.ClusterID(), r.ClusterID)
@@ -258,7 +258,8 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 			records = append(records, changeBroker(b, true, true))
 		}
 		result.IsFenced, result.ShouldShutDown = true, true
-	case b.Fenced && !h.WantFence && result.IsCaughtUp && !b.InControlledShutdown: // in controlled shutdown this would be a late heartbeat, and the broker stays fenced
+	// A broker in controlled shutdown stays fenced: a heartbeat from it that asks to be unfenced is a delayed one.
+	case b.Fenced && !h.WantFence && result.IsCaughtUp && !b.InControlledShutdown:
 		active := *b
 		active.Fenced = false
 		records = append(records, changeBroker(b, false, false))
@@ -307,8 +308,8 @@ func changeBroker(b *metadata.Broker, fenced, shutdown bool) metadata.Record {
 	return r
 }
 
-// mayShutDown reports whether a broker may complete its controlled shutdown: it leads nothing, and all other active
-// brokers know that.
+// mayShutDown reports whether a broker may complete its controlled shutdown: it leads no partition, and all other active
+// brokers have applied the metadata that moved its leaderships away.
 func (c *Controller) mayShutDown(m *metadata.Image, b *metadata.Broker, s *session) bool {
 	for t := range m.Topics() {
 		for _, p := range t.Partitions {

@@ -44,14 +44,14 @@ type Controller struct {
 type session struct {
 	epoch           int64
 	lastHeard       time.Time
-	imageVersion    int64 // as reported in the broker's last heartbeat
+	imageVersion    int64 // the broker's metadata version, from its last heartbeat
 	shutdownVersion int64 // image version at the start of the broker's controlled shutdown, or -1
 	// failed holds the replicas that the broker cannot serve, according to its last heartbeat. isInherited is true until
 	// this controller gets the first heartbeat: the broker may have reported failures to the previous controller, and this
 	// controller does not know about them.
 	failed      map[protocol.TopicPartition]bool
 	isInherited bool
-	leaving     bool // as reported in the last heartbeat
+	leaving     bool // the last heartbeat said that the broker wants to stop
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.
@@ -115,8 +115,9 @@ func (c *Controller) Activate(m *metadata.Image) {
 	}
 }
 
-// SilentSince backdates a broker's last heartbeat after Activate. It is used for the broker that shared a process with the
-// failed controller, so that fencing this broker takes no longer than fencing any other.
+// SilentSince backdates a broker's last heartbeat after Activate. It is used for the broker that ran in the same process as
+// the failed controller. That broker probably stopped when the controller did, and with a fresh session it would be fenced
+// later than any other failed broker.
 func (c *Controller) SilentSince(broker int32, since time.Time) {
 	if s := c.sessions[broker]; s != nil && since.Before(s.lastHeard) {
 		s.lastHeard = since
@@ -131,7 +132,8 @@ func (c *Controller) LastHeard(broker int32) time.Time {
 	return time.Time{}
 }
 
-// Serves records the image version that a broker serves. The caller may learn it before the next heartbeat reports it.
+// Serves records the version of the metadata image that a broker currently uses. A store calls it when it learns that
+// version before the broker's next heartbeat reports it.
 func (c *Controller) Serves(broker int32, version int64) {
 	if s := c.sessions[broker]; s != nil {
 		s.imageVersion = max(s.imageVersion, version)

@@ -13,7 +13,7 @@ import (
 func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.Record, []metadata.FeatureResult) {
 	var records []metadata.Record
 	results := make([]metadata.FeatureResult, len(updates))
-	var refused error // the first refusal; it is returned for the valid updates too, and its message names the feature
+	var refused error // the first error, which names its feature; the valid updates get it too
 	for i, u := range updates {
 		results[i].Name = u.Name
 		if reason := c.refuseFeature(m, u); reason != "" {

@@ -34,14 +34,14 @@ type partitionChange struct {
 	// directory must be online.
 	acceptable func(int32) bool
 	rule       electionRule
-	// active, if not nil, is a broker that is treated as active, with the directories given in this struct. It is needed
-	// when the change that activates the broker is not in the image yet.
+	// active, if not nil, is a broker that is treated as active, and whose own LogDirs are used instead of those in the
+	// image. It is needed when the change that activates the broker is not in the image yet.
 	active *metadata.Broker
 
 	// The desired state. newPartitionChange initializes it to the current state.
 	isr, replicas, adding, removing []int32
 	recovery                        metadata.LeaderRecoveryState
-	directories                     map[int32]protocol.UUID // by broker; only those that change
+	directories                     map[int32]protocol.UUID // new directory by broker id, only where it changes
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {

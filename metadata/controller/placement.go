@@ -17,7 +17,7 @@ import (
 type placer struct {
 	rng      *rand.Rand
 	racks    []*placerRack
-	offset   int // rack of the next first replica
+	offset   int // index of the rack that gets the next partition's first replica
 	epoch    int // partitions placed since the last shuffle
 	brokers  int
 	unfenced int
@@ -94,8 +94,8 @@ func newPlacer(m *metadata.Image, rng *rand.Rand) *placer {
 }
 
 // check returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker is treated
-// as if it had already left. If it were used whenever there are too few other brokers, it could not be removed afterwards.
-// Apache Kafka treats a broker whose directories are all cordoned in the same way.
+// as if it had already left. It is not used even if there are too few other brokers, because the operator could not remove
+// it once it had replicas again. Apache Kafka treats a broker whose directories are all cordoned in the same way.
 func (p *placer) check(replicationFactor int) string {
 	switch {
 	case replicationFactor <= 0:
