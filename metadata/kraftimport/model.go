@@ -95,7 +95,7 @@ func (m *model) apply(record kraftlog.Record) error {
 func (m *model) changeBroker(r *metadata.BrokerChangeRecord) {
 	b := m.brokers[r.ID]
 	if b == nil {
-		return // it was unregistered before
+		return // the broker has already been unregistered
 	}
 	if r.Fenced != nil {
 		b.Fenced = *r.Fenced
@@ -211,7 +211,7 @@ func (m *model) topicRecords() []metadata.Record {
 			}
 			if len(p.ISR) == 0 {
 				// With eligible leader replicas (KIP-966), Apache Kafka's ISR may be empty. Ours must not be, so use the
-				// best candidates instead.
+				// first of these that is not empty: the eligible leaders, the last known ones, the first replica.
 				eligible := cmp.Or(p.Eligible, &metadata.EligibleReplicas{})
 				for _, isr := range [][]int32{eligible.Leaders, eligible.LastKnown, p.Replicas[:min(1, len(p.Replicas))]} {
 					if len(p.ISR) == 0 {

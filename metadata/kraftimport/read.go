@@ -27,8 +27,8 @@ var ErrNewer = kraftlog.ErrNewer
 
 // Metadata is the content of a metadata log.
 type Metadata struct {
-	// Records build the cluster's image from an empty one. They do not include the cluster id, which is in meta.properties
-	// and not in the log.
+	// Records recreate the cluster's metadata when they are applied to an empty metadata.Image. They do not include the
+	// cluster id, which is in meta.properties and not in the log.
 	Records []metadata.Record
 	// NextOffset is the offset after the last record read, Epoch the leader epoch of the last batch.
 	NextOffset int64
@@ -46,7 +46,7 @@ func Read(dir fs.FS) (*Metadata, error) {
 	}
 	var checkpoint string
 	var segments []segment
-	end, epoch := int64(0), int32(0) // of the checkpoint
+	end, epoch := int64(0), int32(0) // end offset and epoch of the newest checkpoint
 	for _, e := range entries {
 		name := e.Name()
 		if base, ok := strings.CutSuffix(name, ".log"); ok {
@@ -119,7 +119,7 @@ func (r *reader) readSegments(dir fs.FS, segments []segment) error {
 	for i, s := range segments {
 		last := i == len(segments)-1
 		if !last && segments[i+1].base <= r.next {
-			continue // all of it is in the checkpoint
+			continue // the checkpoint covers this whole segment
 		}
 		if s.base > r.next {
 			return fmt.Errorf("%w: records from %d to %d are missing", ErrCorrupt, r.next, s.base)

@@ -14,7 +14,8 @@ func newDecoder(b []byte) *decoder { return &decoder{Reader: protocol.NewReader(
 
 func (d *decoder) failed() bool { return d.badTag || d.Err() != nil }
 
-// count returns the length of an array whose elements take at least size bytes, -1 for null.
+// count reads the length of an array, or -1 if the array is null. The argument size is the minimum size of an element in
+// bytes; it is used to reject a length that the remaining input cannot hold.
 func (d *decoder) count(size int) int { return d.NullableArrayLength(true, size) }
 
 // bytes returns a copy of a byte field, nil if it is null.
@@ -39,7 +40,7 @@ func (d *decoder) nullableString() *string {
 // string reads a string that must not be null.
 func (d *decoder) string() string { return string(d.String(true)) }
 
-// ids returns a list of brokers, nil if it is null.
+// ids reads a list of broker ids. It returns nil if the list is null.
 func (d *decoder) ids() []int32 { return list(d, 4, d.Int32) }
 
 func (d *decoder) uuids() []protocol.UUID { return list(d, len(protocol.UUID{}), d.UUID) }

@@ -27,8 +27,8 @@ type Partition struct {
 	State   metadata.Partition
 }
 
-// PartitionChange is a metadata.PartitionChangeRecord with the fields that only Apache Kafka has. nil fields stay as they
-// are.
+// PartitionChange is a metadata.PartitionChangeRecord with the fields that only Apache Kafka has. A nil field leaves that
+// part of the partition's state unchanged.
 type PartitionChange struct {
 	metadata.PartitionChangeRecord
 	Eligible, LastKnown *[]int32 // see metadata.EligibleReplicas
@@ -108,7 +108,8 @@ const (
 	keyUnregisterController     = 29
 )
 
-// newest is the newest version of each record that this program can read; 0 for records that are not listed.
+// newest maps the API key of a record to the newest version that this program can read. For keys that are not listed, that
+// version is 0.
 var newest = map[uint64]uint64{keyRegisterBroker: 4, keyPartition: 2, keyPartitionChange: 2, keyBrokerRegistrationChange: 3}
 
 // frame reads the header that precedes the fields of a record.

@@ -11,7 +11,7 @@ import (
 type Voter struct {
 	ID        int32
 	Directory protocol.UUID
-	Endpoints []metadata.Endpoint // of its controller listeners; their security protocols are not known
+	Endpoints []metadata.Endpoint // the voter's controller listeners; the log omits their security protocols
 }
 
 // DecodeVoters decodes the value of a control record of type [protocol.ControlKRaftVoters], which lists all voters.
@@ -25,7 +25,7 @@ func DecodeVoters(value []byte) ([]Voter, error) {
 			v.Endpoints = append(v.Endpoints, metadata.Endpoint{Name: in.string(), Host: in.string(), Port: int32(uint16(in.Int16()))})
 			in.tags(nil)
 		}
-		in.Int16() // the range of kraft.version that it supports
+		in.Int16() // skip the lowest and highest kraft.version that the voter supports
 		in.Int16()
 		in.tags(nil)
 		in.tags(nil)

@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RegisterBroker implements metadata.Store. The controllers register every broker fenced.
+// RegisterBroker implements metadata.Store. A newly registered broker always starts out fenced.
 //
 // After a restart, even a clean one, the controllers refuse the new process until the session of the old one has expired, 9
-// seconds after its last heartbeat. They would accept it at once if it reused the old incarnation id. But that would keep
-// the old registration, which is marked as in controlled shutdown, and no leader would add the broker to an ISR.
+// seconds after its last heartbeat. Reusing the old incarnation id would avoid this wait. But the controllers would then
+// keep the old registration, which is marked as in controlled shutdown, so no leader would add the broker to an ISR.
 func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistration) (epoch int64, err error) {
 	if err := checkEndpoints(in.Endpoints); err != nil {
 		return 0, err
@@ -36,7 +36,7 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 	for _, e := range in.Endpoints {
 		r.Listeners = append(r.Listeners, kmsg.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: uint16(e.Port), SecurityProtocol: int16(e.SecurityProtocol)})
 	}
-	for _, f := range s.opts.Features { // not in.Features: Open has narrowed these to what this store supports
+	for _, f := range s.opts.Features { // unlike in.Features, these are limited to what this store supports
 		r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	if in.Rack != "" {
@@ -82,7 +82,8 @@ func checkEndpoints(endpoints []metadata.Endpoint) error {
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	// Send the heartbeat even if this report fails. Otherwise the broker would also lose all its other leaderships.
+	// Send the heartbeat even if the failed replicas cannot be reported. Without heartbeats the broker would be fenced, and
+	// would also lose the leadership of its healthy partitions.
 	if err := s.reportFailures(ctx, &h); err != nil && time.Since(time.UnixMilli(s.warned.Swap(time.Now().UnixMilli()))) > heartbeatWarnings {
 		s.logger.Warn("cannot report failed replicas to the controller, will try again", "replicas", len(h.FailedReplicas), "err", err)
 	}
@@ -109,9 +110,10 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 // heartbeatWarnings is how long reportFailures must have been free of errors before its next error is logged.
 const heartbeatWarnings = 10 * time.Second
 
-// reportFailures tells the controllers about replicas that have failed individually. Their protocol can only express the
-// failure of a whole directory, so these replicas are assigned to DirectoryLost, which makes other replicas take over. When
-// a replica is back in service, the broker assigns it to its real directory again.
+// reportFailures tells the controllers about replicas that have failed individually. The heartbeat can only report the
+// failure of a whole directory. So these replicas are assigned to the special directory id DirectoryLost, which makes the
+// controllers move leadership to other replicas. When a replica is back in service, the broker assigns it to its real
+// directory again.
 func (s *Store) reportFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	lost := metadata.AssignReplicasToDirs{Broker: h.ID, Epoch: h.Epoch}
 	image := s.Image()
@@ -148,7 +150,8 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	return errorOf(removed.ErrorCode, removed.ErrorMessage)
 }
 
-// AllocateProducerIDs implements metadata.Store. If the controller changes, a block may be lost, which does no harm.
+// AllocateProducerIDs implements metadata.Store. If the active controller changes during the request, a block of ids may be
+// allocated and never used, which is harmless.
 func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (metadata.ProducerIDBlock, error) {
 	r := kmsg.NewPtrAllocateProducerIDsRequest()
 	r.BrokerID, r.BrokerEpoch = broker, epoch
@@ -254,7 +257,7 @@ func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	return q, nil
 }
 
-// LocalQuorum implements metadata.QuorumStore. This broker has no vote.
+// LocalQuorum implements metadata.QuorumStore. This broker is not a voter, so it lists itself as an observer.
 func (s *Store) LocalQuorum() metadata.Quorum {
 	id, epoch := s.quorum.leader()
 	if !s.quorum.isActive() {
@@ -295,7 +298,8 @@ func (s *Store) ControllerAddresses() map[int32]string {
 	return addresses
 }
 
-// RemoveVoter implements metadata.QuorumStore. The controllers of Apache Kafka also remove a node that is running.
+// RemoveVoter implements metadata.QuorumStore. Unlike raftstore, Apache Kafka's controllers remove a voter even if it is
+// still running.
 func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error {
 	r := kmsg.NewPtrRemoveRaftVoterRequest()
 	r.ClusterID, r.VoterID, r.VoterDirectoryID = kmsg.StringPtr(s.Image().ClusterID()), node, directory

@@ -14,8 +14,8 @@ type builder struct {
 	draft    *metadata.Draft
 	features []metadata.FeatureRange // the feature levels that this program supports
 	changed  bool                    // the image differs from the one before
-	// early buffers partitions that arrived before a lower-numbered one, by topic and number. A snapshot lists the
-	// partitions of a topic in any order, but an image must not have gaps.
+	// The map early buffers partitions that arrived before a lower-numbered one, by topic id and partition number. A
+	// snapshot lists the partitions of a topic in any order, but an image must not have gaps.
 	early map[protocol.UUID]map[int32]*metadata.Partition
 }
 

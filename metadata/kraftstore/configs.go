@@ -85,7 +85,8 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return results, nil
 }
 
-// changesOwnList reports whether an alteration appends to or subtracts from a list that only this program knows.
+// changesOwnList reports whether an alteration appends to or subtracts from a list-valued setting that only this program
+// has.
 func changesOwnList(a metadata.ConfigAlteration) bool {
 	return slices.ContainsFunc(a.Changes, func(c metadata.ConfigChange) bool {
 		return strings.HasPrefix(c.Name, ownPrefix) && (c.Op == metadata.ConfigAppend || c.Op == metadata.ConfigSubtract)

@@ -4,8 +4,8 @@
 // the active controller, which decides on them, and returns when the image shows their effects. Nothing is stored on disk:
 // every start reads the newest snapshot and the log after it.
 //
-// [replica] turns the bytes of the log into images and does no I/O. [quorum] finds the active controller and keeps the
-// connections to it.
+// The type [replica] turns the bytes of the log into images and does no I/O. The type [quorum] finds the active controller
+// and keeps the connections to it.
 //
 // Every record of the log must be applied, so a record or a feature level that this program does not know stops the store
 // with an error. If the store skipped a change, the broker could lead partitions with stale data.

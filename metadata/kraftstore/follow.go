@@ -33,7 +33,7 @@ var metadataTopic = [16]byte{15: 1}
 type follower struct {
 	*Store
 	replica *replica
-	ready   chan struct{} // closed when the first image is published; then nil
+	ready   chan struct{} // closed and set to nil when the first image is published
 }
 
 // fatalError wraps an error after which the store cannot continue.
@@ -81,7 +81,7 @@ func (f *follower) followAt(ctx context.Context, address string) (served bool, e
 		_, epoch := f.quorum.leader()
 		err := f.fetch(ctx, conn, epoch)
 		if _, newEpoch := f.quorum.leader(); errors.Is(err, protocol.ErrFencedLeaderEpoch) && newEpoch > epoch {
-			continue // this controller may lead in the new epoch
+			continue // our epoch was stale; retry, because this controller may lead in the new one
 		}
 		if err != nil {
 			return served, err

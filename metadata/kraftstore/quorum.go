@@ -28,7 +28,7 @@ type quorum struct {
 
 	mu        sync.Mutex
 	closed    bool
-	addresses []string // controller addresses: first from the configuration, then from the log
+	addresses []string // the configured controller addresses, followed by those found in the log
 	seeds     int      // how many entries of addresses come from the configuration
 	active    string   // address of the active controller; "" while none is known
 	leaderID  int32    // leader of the newest known epoch, -1 if unknown
@@ -95,8 +95,8 @@ func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 		}
 	}
 	if epoch == q.epoch && q.leaderID == id && (address == "" || slices.Contains(q.addresses, address)) {
-		// Set no hint: q.next will get to this address anyway, and the leader may have died without the other controllers
-		// knowing yet.
+		// The answer contains nothing new, so set no hint. The reported leader may have died without the other controllers
+		// knowing yet, and q.next tries every known address in turn anyway.
 		return
 	}
 	q.epoch, q.leaderID, q.hint = epoch, id, address

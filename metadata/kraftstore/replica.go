@@ -24,16 +24,17 @@ type replica struct {
 	// voters are the controllers according to the newest voters record. The slice is nil if the quorum is static.
 	voters []kraftlog.Voter
 
-	// held contains the batches that are not yet known to be committed, in order. A new controller may replace them.
+	// The slice held contains the fetched batches that are not yet known to be committed, in order. A new controller may
+	// replace them.
 	held []heldBatch
-	// start is the position of the first of those batches.
+	// start is the position at which the held batches begin. All records before it are committed.
 	start position
 }
 
 // position identifies a point in the metadata log.
 type position struct {
-	offset int64 // of the next record
-	epoch  int32 // of the leader that wrote the record before it
+	offset int64 // offset of the next record
+	epoch  int32 // leader epoch of the previous record
 }
 
 type heldBatch struct {
@@ -126,8 +127,8 @@ func (r *replica) add(records []byte) error {
 	}
 }
 
-// advance applies the records below the high watermark. leaderID is the active controller. delta is nil if the image stays
-// the same.
+// advance applies the records below the high watermark. leaderID is the active controller. The returned delta is nil if the
+// image does not change.
 func (r *replica) advance(highWatermark int64, leaderID int32) (delta *metadata.Delta, err error) {
 	var b *builder
 	applied, count := r.applied, 0

@@ -25,7 +25,8 @@ type Options struct {
 	Listener  string
 	NodeID    int32
 	ClusterID string
-	// DirectoryID is the id of a data directory, by which controllers tell followers of the log apart.
+	// DirectoryID is the id of a data directory, which is sent in fetch requests so that the controllers can tell the
+	// followers of the metadata log apart.
 	DirectoryID protocol.UUID
 	// StoppedEpoch is the broker epoch at this broker's last shutdown, or -1 if that shutdown was not clean.
 	StoppedEpoch int64
@@ -56,8 +57,8 @@ type Store struct {
 	warned atomic.Int64 // time of the last error from reportFailures, in Unix milliseconds
 
 	// Written by the goroutine that follows the log.
-	fetchesAt  atomic.Pointer[position]         // position of its next fetch
-	voters     atomic.Pointer[map[int32]string] // addresses of the controllers that the log names; nil if it names none
+	fetchesAt  atomic.Pointer[position]         // position at which the next fetch starts
+	voters     atomic.Pointer[map[int32]string] // controller addresses found in the log; nil if it has none
 	registered atomic.Int64                     // epoch of the last registration, -1 for none
 	applied    atomic.Int64                     // offset of the last record in the image
 	progress   atomic.Pointer[chan struct{}]    // closed and replaced when the applied offset increases
@@ -152,8 +153,8 @@ func (s *Store) waitApplied(ctx context.Context, offset int64) error {
 }
 
 // catchUp waits until the image contains every record that was committed when catchUp was called. A controller answers a
-// command only after its effects, and the state it was based on, are committed. So calling catchUp after a command makes
-// both visible in the image.
+// command only after the command's effects, and the state on which the decision was based, are committed. So calling catchUp
+// after a command makes both visible in the image.
 func (s *Store) catchUp(ctx context.Context) error {
 	for {
 		_, epoch := s.quorum.leader()
@@ -180,8 +181,8 @@ func (s *Store) catchUp(ctx context.Context) error {
 	}
 }
 
-// command sends a command of a client to the controller and returns its answer when the image shows its effects. mayRepeat
-// is as in quorum.ask.
+// command sends a command of a client to the controller and returns its answer when the image shows its effects. The result
+// mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect.
 func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	ctx, done, err := s.begin(ctx)
 	if err != nil {
@@ -237,7 +238,7 @@ func timeoutOf(ctx context.Context) int32 {
 
 const defaultCommandTimeout = 30 * time.Second
 
-// errorOf returns the error of one item of an answer.
+// errorOf converts an error code and message from a response into an error. It returns nil for code 0.
 func errorOf(code int16, message *string) error {
 	switch {
 	case code == 0:

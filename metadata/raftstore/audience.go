@@ -15,18 +15,19 @@ const (
 	// audiencePatience is the longest time that the response to a command waits until all live brokers have applied the
 	// change. If a broker takes longer, later responses do not wait for it until it has caught up.
 	audiencePatience = 500 * time.Millisecond
-	// serveTimeout bounds one request that asks whether a node serves a version.
+	// serveTimeout limits how long the leader waits for another node to confirm that it has applied an image version.
 	serveTimeout = 5 * time.Second
 )
 
-// committed is an entry of the log that is committed.
+// committed identifies a committed entry of the Raft log.
 type committed struct {
 	index, term uint64
 }
 
-// audience tracks, on the leader, which image version each of the other nodes serves, that is, has applied and shows to
-// clients. It notifies them of each committed entry at once, so that the answer to a command can wait until every live
-// broker serves the change. A client that then queries another broker sees the effect.
+// audience runs on the leader and tracks which image version each of the other nodes serves. A node serves a version once it
+// has applied it and shows it to clients. The audience notifies the nodes of each committed entry at once, so that the
+// answer to a command can wait until every live broker serves the change. A client that then queries another broker sees the
+// effect.
 type audience struct {
 	store *Store
 

@@ -21,8 +21,8 @@ type (
 type command[In, Out any] struct {
 	// number identifies the command in calls between nodes. It must never change.
 	number procedureNumber
-	// everywhere is true if clients rely on the effect. The response then waits, for a limited time, until every live
-	// broker has applied the change.
+	// The field everywhere is true if clients expect to see the change on any broker right after the response. The response
+	// then waits, for a limited time, until every live broker has applied the change.
 	everywhere bool
 	decide     func(c *decider, m *image, version int64, in In) (records, Out, error)
 }
@@ -227,7 +227,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	}
 	err := s.removeNode(ctx, removal{Node: id})
 	if errors.Is(err, protocol.ErrVoterNotFound) || errors.Is(err, protocol.ErrInvalidRequest) {
-		return nil // the node keeps no copy of the metadata, or it is running and stays a member
+		return nil // the node is not a Raft member, or it is still running and so stays one
 	}
 	return err
 }

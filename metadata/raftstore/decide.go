@@ -21,7 +21,7 @@ type request struct {
 	// if the whole command fails. The argument version is the lowest version that the image can have once the records are
 	// applied.
 	decide func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
-	// everywhere makes the response wait until all live brokers have applied the change, see [audience].
+	// If everywhere is true, the response waits until all live brokers have applied the change, see [audience].
 	everywhere bool
 	err        error         // read after done is closed
 	done       chan struct{} // closed when the command is over
@@ -78,8 +78,8 @@ const (
 var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "The change is too large for the metadata log."}
 
 // decide is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
-// committed state. It also notices when this node becomes the leader. While it leads other brokers, it calls tick every
-// second.
+// committed state. It also notices when this node becomes the leader. While this node is the leader of a cluster with
+// several brokers, it calls tick every second.
 func (s *Store) decide() {
 	defer close(s.decided)
 	defer s.answering.Wait()
@@ -127,7 +127,7 @@ func (s *Store) now() time.Time {
 type alarm struct {
 	timer *time.Timer
 	set   bool
-	since time.Time // when it was set
+	since time.Time // when the timer was started
 }
 
 func (a *alarm) arm(wanted bool) {
@@ -347,8 +347,8 @@ func (s *Store) propose(base *metadata.Image, records []metadata.Record) error {
 	return err
 }
 
-// proposeEncoded is propose for count records that are encoded already. It returns the version of the image that has
-// them.
+// proposeEncoded is propose for count records that are encoded already. It returns the version of the image that contains
+// the records.
 func (s *Store) proposeEncoded(base *metadata.Image, count int, encoded []byte) (version uint64, err error) {
 	s.request.sequence++
 	e := entry{controllerEpoch: base.ControllerEpoch(), request: s.request}

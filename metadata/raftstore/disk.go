@@ -10,10 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/platform"
 )
 
-// disk is the file system under raft-wal. It keeps an append from having to wait for other files: the append overwrites
-// blocks that were written earlier, and fdatasync makes it durable. Allocating a new block, or calling fsync, would make
-// ext4 commit its journal, which first flushes the data appended to other files. With gigabytes of unflushed records, that
-// delayed each step of startup by a fifth of a second.
+// disk is the file system under raft-wal. It ensures that an append to the metadata log does not wait until unrelated files
+// are flushed. The append overwrites blocks that were written earlier, and fdatasync makes it durable. Allocating a new
+// block, or calling fsync, would make ext4 commit its journal, which first flushes the data appended to other files. With
+// gigabytes of unflushed partition data, that delayed each step of startup by a fifth of a second.
 type disk struct{ *walfs.FS }
 
 func newDisk() disk { return disk{walfs.New()} }
@@ -44,8 +44,8 @@ func (d disk) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &diskFile{File: f.(*os.File)}, nil
 }
 
-// zeroedBytes is the step in which a file is filled with zeros ahead of the end of the log. raft-wal treats zeros as the
-// end of the log.
+// zeroedBytes is the chunk size in which a file is filled with zeros ahead of the end of the log, so that later appends
+// overwrite existing blocks. raft-wal treats zeros as the end of the log.
 const zeroedBytes = 128 << 10
 
 // diskFile is a segment that is written to. One goroutine at a time uses it.

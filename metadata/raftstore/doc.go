@@ -6,16 +6,16 @@
 // an fsync and become visible together. The goroutine answers them when the entry is committed and applied, and only then
 // takes the next commands, so that every batch starts from committed state.
 //
-// The other half is the state machine, which Raft calls from a goroutine of its own. It applies entries to the image,
-// calls the subscribers and publishes the image. Entries are applied in batches, each of which produces one image and one
-// delta. Replay at startup uses the same code, and so does every node of a cluster.
+// The store's second main part is the state machine, which Raft calls from a goroutine of its own. It applies entries to the
+// image, calls the subscribers and publishes the image. Entries are applied in batches, each of which produces one image and
+// one delta. Replay at startup uses the same code, and so does every node of a cluster.
 //
 // With a [Network] there can be other nodes. The log defines which nodes belong to the cluster; the configuration only
 // lists the addresses to contact (membership.go). A node that is not the leader forwards commands to the leader
 // (forward.go), and returns once its own image contains the result. A change that clients rely on is answered when every
 // live broker has applied it, within a time limit (audience.go). link.go has the connections, wire.go the encoding.
 //
-// An entry carries the controller epoch in which it was decided, and is void in any other: entries that a replaced
-// controller left behind have no effect. If the log cannot be written, the store cannot continue, and [Store.Failed]
-// reports that to the program. entry.go, snapshot.go and meta_store.go describe the bytes on disk.
+// An entry carries the controller epoch in which it was decided, and is ignored in any other epoch, so entries that a
+// replaced controller left behind have no effect. If the log cannot be written, the store cannot continue, and
+// [Store.Failed] reports that to the program. entry.go, snapshot.go and meta_store.go describe the bytes on disk.
 package raftstore

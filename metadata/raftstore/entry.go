@@ -47,7 +47,8 @@ func (r requestID) append(dst []byte) []byte {
 	return binary.AppendUvarint(dst, r.sequence)
 }
 
-// parseEntryHeader returns the entry without its records, and their encoding.
+// parseEntryHeader parses the header of an entry. It returns the entry without records, and the remaining bytes, which are
+// the encoded records.
 func parseEntryHeader(src []byte) (e entry, records []byte, err error) {
 	if len(src) == 0 || src[0] != entryVersion {
 		return e, nil, fmt.Errorf("%w: not version %d", errCorruptEntry, entryVersion)

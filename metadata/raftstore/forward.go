@@ -103,7 +103,7 @@ func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out
 	return *result, nil
 }
 
-// procedure returns the number and the handler with which this node carries out the command for other nodes.
+// procedure returns the command's number, and the handler that executes the command when another node forwards it here.
 func (c *command[In, Out]) procedure() (procedureNumber, procedure) {
 	return c.number, func(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 		var in In

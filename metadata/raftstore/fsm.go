@@ -21,12 +21,12 @@ type machine struct {
 	logger    *slog.Logger
 
 	// Used only by Raft's goroutine.
-	image    *metadata.Image // the newest; published, or about to be
+	image    *metadata.Image // the newest image, which is published or about to be
 	requests map[int32]requestID
 
 	mu      sync.Mutex
 	waiters []versionWaiter
-	broken  error // why nothing can be applied any more
+	broken  error // the error that stopped the machine; nil while it runs
 }
 
 // versionWaiter waits until an image with at least the given version is published.
@@ -123,8 +123,8 @@ func (m *machine) waitFor(ctx context.Context, version int64) error {
 	return protocol.ErrRequestTimedOut
 }
 
-// applyEntry applies one entry to the draft, or refuses it before it has changed the draft. If the entry can be neither
-// applied nor refused, the machine is broken.
+// applyEntry applies one entry to the draft. It skips a duplicate and rejects an entry from another controller epoch, both
+// without changing the draft. Any other failure stops the machine permanently.
 func (m *machine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool, err error) {
 	e, err := parseEntry(log.Data)
 	if err != nil {

@@ -10,13 +10,14 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Inherited describes the metadata log that another program has left on a node: Apache Kafka in KRaft mode.
+// Inherited describes the metadata log that Apache Kafka in KRaft mode has left on a node. A new cluster can start from that
+// metadata.
 //
 // The log does not say how much of it was committed. But among the copies of any majority of its voters, the one with the
 // highest epoch, and then the highest end offset, has every committed entry. The node with that copy would win an election,
 // and its remaining entries would then be committed too.
 type Inherited struct {
-	Epoch  int32 // of the last entry
+	Epoch  int32 // leader epoch of the last entry
 	End    int64 // offset after the last entry
 	Voters []int32
 }
@@ -24,7 +25,7 @@ type Inherited struct {
 // candidate is a voter of a new cluster, and a possible choice for the node that creates the cluster.
 type candidate struct {
 	node      int32
-	inherited *Inherited // nil if it has none
+	inherited *Inherited // nil if the node has no inherited metadata
 }
 
 // chooseFounder returns the node that creates the cluster: the one with the newest inherited metadata, with ties going to
@@ -64,7 +65,8 @@ func compareInherited(a, b *Inherited) int {
 }
 
 // foundingLog returns the log for raft.BootstrapCluster. Inherited metadata is included in the very first write to the log.
-// Otherwise another voter could be elected without that metadata, and start the cluster from its own copy.
+// Otherwise another voter could be elected before it had received that metadata, and would start the cluster from its own,
+// possibly older, copy.
 func (s *Store) foundingLog() (raft.LogStore, error) {
 	if s.inherited == nil {
 		return s.log, nil

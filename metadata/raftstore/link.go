@@ -61,7 +61,7 @@ type hello struct {
 // welcome answers a hello. After an error the connection is closed.
 type welcome struct {
 	Err       error
-	Name      string // of the node that answers
+	Name      string // Raft name of the node that answers
 	ClusterID string
 	// InCluster is true if the node is part of a cluster, or was.
 	InCluster bool
@@ -86,14 +86,14 @@ func splitAddress(a raft.ServerAddress) (name, hostPort string) {
 // links manages this node's connections to other nodes.
 type links struct {
 	network Network
-	// greeting returns this node's description of itself. The check function returns an error if this node refuses a
-	// hello.
+	// The function greeting returns this node's description of itself. The function check returns an error if this node
+	// refuses a hello.
 	greeting func() welcome
 	check    func(hello) error
 	learn    func(welcome) bool // reports whether a refused hello is worth another try
 	called   func(from string)  // called for each Raft connection that another node opens
 	serve    func(ctx context.Context, from string, c callFrame) replyFrame
-	raftIn   chan net.Conn // for Raft's transport
+	raftIn   chan net.Conn // passes accepted Raft connections to Raft's transport
 	patience time.Duration // how long to wait for a node that does not accept a connection
 	parking  parking
 
@@ -102,7 +102,7 @@ type links struct {
 	wg     sync.WaitGroup
 	calls  sync.WaitGroup // incoming calls in progress
 
-	// configured returns the address that the configuration has for a node, empty if it has none.
+	// The function configured returns the address that the configuration has for a node, empty if it has none.
 	configured func(name string) string
 
 	rights rights
@@ -280,8 +280,9 @@ func (l *links) addresses(name, hostPort string) []string {
 	return slices.DeleteFunc(list, func(address string) bool { return address == "" })
 }
 
-// note remembers where a node has answered. An address that was dialed without a name may belong to several nodes, so it
-// never replaces a known one.
+// note records the address at which a node has answered. The argument asked is the node name that was dialed, or empty if
+// any node was acceptable. Such an address may be shared by several nodes, so it never replaces an address that is already
+// recorded.
 func (l *links) note(asked, name, address string) {
 	if address == "" {
 		return

@@ -22,8 +22,9 @@ type raftLogger struct {
 	lastUnreachable *atomic.Int64 // when an unreachable node was last logged, in Unix seconds
 }
 
-// ordinary lists Raft warnings about things that happen in every cluster: a node learns of an entry before it has received
-// it, or joins with an empty log. Elections that keep failing are logged by reportWaiting, with the reason.
+// ordinary lists Raft warnings that are logged at debug level, because they are normal in every cluster. For example, a node
+// learns of an entry before it has received it, or joins with an empty log. Elections that keep failing are logged by
+// reportWaiting, with the reason.
 var ordinary = map[string]bool{
 	"Election timeout reached, restarting election": true,
 	"failed to get previous log":                    true,
@@ -63,7 +64,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if level <= hclog.Trace {
 		return
 	}
-	if ordinary[msg] || slices.Contains(args, any(raft.ErrLogNotFound)) { // Raft then sends a snapshot
+	if ordinary[msg] || slices.Contains(args, any(raft.ErrLogNotFound)) { // for a missing entry, Raft sends a snapshot
 		level = hclog.Debug
 	} else if unreachable[msg] {
 		level = hclog.Warn

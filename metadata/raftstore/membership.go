@@ -29,7 +29,7 @@ type Voter struct {
 	Address string
 }
 
-// findCluster decides how an empty store starts. It returns the voters of a new cluster if this node has to create it. It
+// findCluster decides how an empty store starts. It returns the voters of the new cluster if this node has to create one. It
 // returns nil if another node will create the cluster, or if one already exists.
 //
 // The node with the lowest id creates the cluster, once every voter has answered that it knows of no existing cluster. A
@@ -59,7 +59,8 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 	}
 }
 
-// askVoters asks every voter once whether there is a cluster.
+// askVoters asks every configured voter once whether it already belongs to a cluster. It returns the voters if this node has
+// to create the cluster. The result missing describes the voters that did not answer.
 func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []string, err error) {
 	self := raft.Server{Suffrage: raft.Voter, ID: s.serverID(), Address: s.transport.LocalAddr()}
 	voters = []raft.Server{self}
@@ -144,8 +145,8 @@ func (s *Store) greeting() welcome {
 }
 
 // recoveryMark separates the id of a cluster from the id of its last recovery (see [Stopped.Recover]), if there was one.
-// Nodes with metadata from before the recovery must not take part: entries that are not in the recovered copy would come
-// back.
+// Nodes with metadata from before the recovery must not join the cluster, because they could bring back entries that are not
+// in the recovered copy.
 const recoveryMark = "/"
 
 // clusterOf strips the recovery suffix from a cluster id.
@@ -176,7 +177,8 @@ type joinRequest struct {
 type joinReply struct{ Leader string }
 
 // join asks the leader to add this node to the cluster, and repeats the request until Raft's configuration lists the node
-// with its address and its vote. It asks at least once, which also tells the leader that the node is up.
+// with its current address and, if it is to vote, as a voter. It asks at least once, which also tells the leader that the
+// node is up.
 func (s *Store) join() {
 	var logged time.Time
 	for answered := false; ; {
@@ -342,8 +344,8 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	return s.changed(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 }
 
-// replace removes the entry that a node had before its disk was replaced. It returns an error if the old node still
-// answers.
+// replace removes a node's old identity, from before its disk was replaced, from Raft's configuration. It returns an error
+// if the old node still answers.
 func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) error {
 	node, _ := nodeOf(old.ID)
 	_, hostPort := splitAddress(old.Address)
@@ -358,7 +360,7 @@ func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) err
 // removal asks the leader to remove a node from the cluster.
 type removal struct {
 	Node      int32
-	Directory protocol.UUID // zero for any
+	Directory protocol.UUID // the node's directory id; zero matches any
 }
 
 var errNodeRuns = protocol.Errorf(protocol.ErrInvalidRequest, "The node is running: it can be removed when it has been stopped.")

@@ -115,9 +115,10 @@ func (s *metaStore) mendLocked(dir string) error {
 	return s.writeLocked(metaContent{State: state, Stable: s.content.Stable})
 }
 
-// endName is the file that records the last index of the log, in case the process is killed. raft-wal treats damaged entries
-// at the end of the log as incomplete writes and truncates them; this file makes it possible to tell damage from an
-// incomplete write. It is written after each append and never synced, so a power cut may leave an older version.
+// endName is the name of the file that records the last index of the log, so that the index is known even after the process
+// is killed. raft-wal treats damaged entries at the end of the log as incomplete writes and truncates them. The recorded
+// index makes it possible to tell damage from an incomplete write. The file is written after each append and never synced,
+// so a power cut may leave an older version.
 //
 //	index  uint64, of the last entry that was appended
 //	crc    uint32, CRC-32C of the index and of Raft's term

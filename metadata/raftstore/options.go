@@ -30,12 +30,12 @@ type Options struct {
 	// ClusterID is the id that the cluster must have, and the id of a new cluster. If it is empty, any cluster id is
 	// accepted, and a new cluster gets a random id.
 	ClusterID string
-	// Initial returns the records with which a new cluster begins, after its id; nil means none. It is called whenever
-	// the store has no cluster yet, so the next start may call it again. If it fails, Open fails.
+	// Initial returns the records that a new cluster starts with, in addition to the cluster id. Initial may be nil. It is
+	// called whenever the store has no cluster yet, so the next start may call it again. If it fails, Open fails.
 	Initial func() ([]metadata.Record, error)
-	// Inherited describes the metadata that Initial takes over from another program. Inherited or its result is nil if
-	// there is none. It is called when a node with a Network has no cluster yet. If several voters have such metadata,
-	// the one with the newest creates the new cluster.
+	// Inherited returns a description of the metadata that Initial imports from Apache Kafka. If there is no such metadata,
+	// the function is nil or returns nil. It is called when a node with a Network has no cluster yet. If several voters have
+	// such metadata, the one with the newest creates the new cluster.
 	Inherited func() (*Inherited, error)
 
 	// Controller configures the controller. Its LocalBroker is set to NodeID.

@@ -16,7 +16,7 @@ import (
 // controller had opened it.
 
 const (
-	parkedPerVoter = 4  // connections that wait at each controller
+	parkedPerVoter = 4  // how many connections a node keeps parked at each controller
 	maxParked      = 16 // most connections that a controller keeps per node
 	parkInterval   = 200 * time.Millisecond
 	parkPatience   = 500 * time.Millisecond // how long to wait for a node to park another connection

@@ -32,8 +32,8 @@ func (s *Store) reportPresence(before, after *metadata.Image) {
 	}
 }
 
-// leadershipsLost counts the partitions that the broker led in the image before. Those that have a different leader in the
-// image after count as moved, and those that have no leader count as lost.
+// leadershipsLost compares two images and counts the partitions whose leadership the broker lost between them. The result
+// moved counts those that now have another leader, and the result lost those that now have none.
 func leadershipsLost(before, after *metadata.Image, broker int32) (moved, lost int) {
 	for t := range before.Topics() {
 		now := after.TopicByID(t.ID)

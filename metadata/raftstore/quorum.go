@@ -69,7 +69,8 @@ func (s *Store) LocalQuorum() metadata.Quorum {
 	return q
 }
 
-// ControllerAddresses implements metadata.QuorumStore. A node that is alone has no listener for others.
+// ControllerAddresses implements metadata.QuorumStore. It returns nil on a standalone node, which has no controller
+// listener.
 func (s *Store) ControllerAddresses() map[int32]string {
 	if s.links == nil {
 		return nil
@@ -91,11 +92,11 @@ type contacts struct {
 }
 
 type contact struct {
-	term      uint64 // in which this node led
-	lastIndex uint64 // of the follower's log
-	ownIndex  uint64 // last index of this node's log
+	term      uint64 // this node's Raft term, as leader, when it sent the request
+	lastIndex uint64 // last index of the follower's log
+	ownIndex  uint64 // last index of this node's log when the response arrived
 	at        time.Time
-	caughtUp  time.Time // when it last had the whole log
+	caughtUp  time.Time // when the follower last had every entry of the leader's log
 }
 
 // heard records the answer of a follower. Raft contacts each follower several times per heartbeat timeout.
@@ -112,7 +113,7 @@ func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
 	case lastIndex >= now.ownIndex:
 		now.caughtUp = now.at
 	case before.term == term && lastIndex >= before.ownIndex:
-		now.caughtUp = before.at // the follower has all that this log had at its previous answer
+		now.caughtUp = before.at // the follower now has every entry that the leader had at the previous response
 	case before.term == term:
 		now.caughtUp = before.caughtUp
 	}

@@ -117,8 +117,8 @@ func (s *Stopped) read() error {
 	return nil
 }
 
-// Recover makes this node the only voter, with all the metadata that it has. The other nodes must join the cluster again. A
-// node that still has its own metadata must call [Stopped.Forget] first.
+// Recover makes this node the only voter, with all the metadata that it has. The other nodes must join the cluster again. On
+// any of them that still has its old metadata, [Stopped.Forget] must be called first.
 func (s *Stopped) Recover() error {
 	if s.self.Suffrage != raft.Voter {
 		return fmt.Errorf("node %d has no vote, so it cannot keep the metadata alone", s.NodeID)
@@ -178,9 +178,9 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return m.machine.Snapshot()
 }
 
-// recovered returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone
-// in the ISR. If the ISR kept other members, the node would be removed from it when it registers, and its records would
-// be lost.
+// recovered returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone in
+// the ISR. If the lost nodes stayed in the ISR, this node would be removed from the ISR when it registers again, and the
+// records that it holds would be lost.
 func (m *recoveredMachine) recovered(p *metadata.Partition) *metadata.Partition {
 	next := *p
 	next.LeaderEpoch += recoveryMargin

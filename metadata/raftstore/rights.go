@@ -14,7 +14,8 @@ import (
 // A node proves that it may act for the cluster when it connects to another node. But the leader dials the other controllers
 // to send them the metadata, and the side that dials does not learn the identity of the side that accepts. So each node
 // remembers the login with which every other node last connected to it, and sends nothing to a node whose login is no longer
-// authorized. A node that accepts a Raft connection connects back once, so that a new leader learns all logins.
+// authorized. A node that accepts a Raft connection also opens one connection in the opposite direction, so that a new
+// leader learns the logins of all its followers.
 
 // rights tracks the logins of the other nodes, and the connections that this node has opened to them.
 type rights struct {

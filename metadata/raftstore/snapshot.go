@@ -21,8 +21,8 @@ import (
 //	crc     uint32, CRC-32C of kind and payload
 //	payload
 //
-// The header section comes first and holds the format version, the image version, and the last request of every node. Each
-// records section holds whole encoded records. The end section holds the number of records.
+// The header section comes first and holds the format version, the image version, and the id of each node's last applied
+// proposal (see [requestID]). Each records section holds whole encoded records. The end section holds the number of records.
 const (
 	snapshotFormat = 1
 

@@ -39,7 +39,7 @@ type Store struct {
 	network   *raft.NetworkTransport // the transport that the field above wraps; nil if links is nil
 	audience  *audience
 	contacts  *contacts
-	inherited *Inherited    // what Options.Inherited says; read after links are started
+	inherited *Inherited    // result of Options.Inherited; set before links.start
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
@@ -59,13 +59,13 @@ type Store struct {
 	alone     atomic.Bool               // this node is the whole cluster, according to the log
 	inCluster atomic.Bool               // this node is or was a member of a cluster
 	admitting sync.Mutex                // serializes changes of the cluster's membership
-	// told is the cluster id, with its recovery suffix, as other nodes report it. It is used while this node has no
-	// metadata.
+	// The field told holds the cluster id, with its recovery suffix (see recoveryMark), as other nodes report it. It is used
+	// while this node has no metadata.
 	told atomic.Pointer[string]
 
 	// Used only by the deciding goroutine.
 	controller *controller.Controller
-	request    requestID // of the last proposal
+	request    requestID // id of this node's last proposal
 	leading    bool
 	scratch    []byte
 	answering  sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
@@ -236,8 +236,8 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		}
 	}
 	if s.isAlone() || founded {
-		// No other node can be the leader, so there is nothing to wait for. When the heartbeat timeout becomes shorter, a
-		// Raft follower checks at once whether it still hears a leader, and so starts an election.
+		// No other node can be the leader, so start an election now instead of waiting for the heartbeat timeout. Lowering
+		// the timeout does that: it makes a Raft follower check at once whether it has heard from a leader.
 		reload := s.raft.ReloadableConfig()
 		reload.HeartbeatTimeout = s.opts.HeartbeatTimeout
 		return s.raft.ReloadConfig(reload)
@@ -304,7 +304,7 @@ func (s *Store) isBootstrapped(snapshots raft.SnapshotStore) (bool, error) {
 	return false, s.log.SetUint64(currentTermKey, 0)
 }
 
-// directoryIDKey is the key in the stable store for the id with which the store was made.
+// directoryIDKey is the key in the stable store for the directory id with which the store was created.
 var directoryIDKey = []byte("BarnabasDirectoryID")
 
 // readDirectoryID replaces opts.DirectoryID with the id saved in the store. It returns false if the store has none, as with
@@ -323,8 +323,8 @@ func (s *Store) readDirectoryID() (noted bool, err error) {
 var lastIndexKey = []byte("BarnabasLastIndex")
 
 // checkLastIndex returns an error if the log has become shorter, because one of its files was lost or damaged. raft-wal
-// would treat that as the effect of a crash and continue, so topics would be forgotten and their partitions set aside. A
-// real crash never removes an entry that was completely written.
+// would treat that as the effect of a crash and continue, so topics would be forgotten and the broker would stop serving
+// their partitions. A real crash never removes an entry that was completely written.
 func (s *Store) checkLastIndex(snapshots raft.SnapshotStore) error {
 	had := s.meta.noted()
 	last, err := s.log.LastIndex()

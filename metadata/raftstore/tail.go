@@ -15,9 +15,10 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// The append that fills a segment also seals it: it writes the segment's index before its commit frame. The metaStore
-// records the segment as sealed only later, after the append has returned. A crash in between leaves a segment that is
-// sealed on disk but not in the metaStore. raft-wal then neither appends to it nor starts a new one. mendTail repairs this.
+// In raft-wal, the append that fills a segment file also seals it: the append writes the segment's index, followed by a
+// commit frame. The metaStore records the segment as sealed only later, after the append has returned. A crash in between
+// leaves a segment that is sealed on disk but not in the metaStore. raft-wal then neither appends to it nor starts a new
+// one. mendTail repairs this.
 //
 // A segment is a header and frames, each padded to eight bytes:
 //
@@ -132,9 +133,9 @@ func mendTail(dir string, state types.PersistentState, noted uint64) (_ types.Pe
 	return state, true, nil
 }
 
-// indexSegments writes an index into each segment that was sealed without one, and returns the state with which the log
-// can be read. raft-wal seals the last segment without an index when a follower replaces entries that were never
-// committed, and can read the segment only until the process ends. The index overwrites the entries that were removed.
+// indexSegments writes an index into each segment that was sealed without one, and returns the state with which the log can
+// be read. raft-wal seals the last segment without an index when a follower replaces entries that were never committed, and
+// cannot read such a segment after a restart. The index overwrites the entries that were removed.
 func indexSegments(dir string, state types.PersistentState) (_ types.PersistentState, changed bool, err error) {
 	for i, s := range state.Segments {
 		if s.SealTime.IsZero() || s.IndexStart != 0 {

@@ -19,8 +19,8 @@ import (
 const (
 	// waitingLogInterval is the time between repeated log messages about the same wait.
 	waitingLogInterval = 10 * time.Second
-	// waitingPatience is the number of heartbeat timeouts without a leader before a warning is logged. An election takes
-	// less.
+	// waitingPatience is the number of heartbeat timeouts without a leader before a warning is logged. A normal election
+	// finishes sooner.
 	waitingPatience = 3
 	// askDoctor is the advice that is logged for the operator while a node waits for other nodes.
 	askDoctor = "start the controllers that are down; `barnabas doctor server.properties` checks the names, ports and secrets of all"
