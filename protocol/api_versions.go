@@ -81,8 +81,8 @@ type APIVersionsResponse struct {
 // APIVersionRange is the range of versions served of one API.
 type APIVersionRange struct{ Key, Min, Max int16 }
 
-// SupportedFeature is a range of feature levels that this broker supports. Below v4, a feature with a minimum of 0 is not
-// sent, because old clients fail on it.
+// SupportedFeature is a range of feature levels that this broker supports. In responses older than v4, a feature with a
+// minimum of 0 is not sent, because old clients fail on it.
 type SupportedFeature struct {
 	Name     string
 	Min, Max int16

@@ -100,7 +100,8 @@ type RecordBatch struct {
 // Size is the whole batch in bytes, with its base offset and length fields.
 func (b *RecordBatch) Size() int { return BatchLogOverhead + int(b.Length) }
 
-// LastOffset is the offset of the last record the batch was written with.
+// LastOffset returns the offset of the last record that the batch originally contained. Compaction may have removed that
+// record since.
 func (b *RecordBatch) LastOffset() int64 { return b.BaseOffset + int64(b.LastOffsetDelta) }
 
 // NextOffset is one past LastOffset.

@@ -8,8 +8,8 @@ import (
 // ControlType is the kind of a control record.
 type ControlType int16
 
-// The control records of 4.3. Only abort and commit occur in topics of users; the others
-// belong to KRaft's own log and are only recognised.
+// The control record types of Apache Kafka 4.3. Only abort and commit occur in user topics; the others belong to KRaft's own
+// log and are only recognised.
 const (
 	ControlAbort          ControlType = 0
 	ControlCommit         ControlType = 1
@@ -54,8 +54,8 @@ const (
 	endTxnMarkerSize = 6
 )
 
-// ParseControlType reads the type from the key of a control record. Versions above 0 are
-// read as 0; an unknown type is no error.
+// ParseControlType reads the type from the key of a control record. A key of a later version is parsed as version 0. An
+// unknown type is not an error.
 func ParseControlType(key []byte) (ControlType, error) {
 	if len(key) < controlKeySize {
 		return 0, fmt.Errorf("%w: control key of %d bytes", ErrRecord, len(key))

@@ -49,8 +49,9 @@ func nextBatch(b []byte) (h RecordBatch, rest []byte, err error) {
 // out of uncompressed batches. A compressed batch is converted with all its records, or left out if all of them are
 // below fromOffset.
 //
-// Older formats have no number for zstd, so a zstd batch is an UNSUPPORTED_COMPRESSION_TYPE error. If something was
-// converted before it, DownConvert returns that without an error, and the next fetch gets the error.
+// Older formats have no number for zstd, so a zstd batch is an UNSUPPORTED_COMPRESSION_TYPE error. If earlier batches have
+// already produced output, DownConvert returns that output without an error, and the client gets the error on its next
+// fetch.
 func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ []byte, err error) {
 	defer fault.Recover(&err)
 	c := downConverters.Get().(*downConverter)
@@ -88,7 +89,7 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 
 var downConverters = sync.Pool{New: func() any { return new(downConverter) }}
 
-// downConverter is the memory that down-conversion needs.
+// downConverter holds the reusable buffers for down-conversion.
 type downConverter struct {
 	buf RecordsBuffer
 	set []byte // inner messages to compress
@@ -147,7 +148,8 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 	if count == 0 || lastOffset < fromOffset {
 		return dst, nil // compaction has removed all records at or after fromOffset
 	}
-	// Write the wrapper with an empty value, append the compressed value, and then correct the sizes.
+	// A compressed set is stored as the value of one wrapper message. Write the wrapper with an empty value, append the
+	// compressed value, and then correct the sizes.
 	start := len(dst)
 	dst = appendMessage(dst, toMagic, attributes|byte(codec), lastOffset, maxTimestamp, nil, []byte{})
 	value := len(dst)

@@ -1,7 +1,6 @@
-// Package protocol turns Kafka's bytes into structs and back: frames and headers
-// around kmsg, error codes, record batches (magic 2) and legacy message sets (magic 0
-// and 1). It does no I/O. Everything in it may be used by any number
-// of goroutines at once.
+// Package protocol turns Kafka's bytes into structs and back: the frames and headers around the messages of franz-go's
+// package kmsg, error codes, record batches (magic 2) and legacy message sets (magic 0 and 1). It does no I/O. Everything in
+// it may be used by any number of goroutines at once.
 //
 // Bytes that come in here are untrusted: every parser checks lengths and counts against
 // the bytes that are there before it allocates, and refuses with an error, never a panic.

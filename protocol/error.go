@@ -16,7 +16,7 @@ func (c ErrorCode) Error() string {
 	switch c {
 	case None:
 		return "NONE"
-	case ErrNotLeaderOrFollower: // kerr has its older name
+	case ErrNotLeaderOrFollower: // franz-go's package kerr uses an older name for this code
 		return "NOT_LEADER_OR_FOLLOWER"
 	}
 	if e := kerr.TypedErrorForCode(int16(c)); e.Code == int16(c) {

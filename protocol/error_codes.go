@@ -1,6 +1,6 @@
 package protocol
 
-// Kafka's error codes, complete at 4.4 (-1 to 136). The names are Kafka's own.
+// All error codes of Apache Kafka 4.4 (-1 to 136). The names are Kafka's own.
 const (
 	ErrUnknownServerError                     ErrorCode = -1
 	None                                      ErrorCode = 0

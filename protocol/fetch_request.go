@@ -28,7 +28,7 @@ type FetchRequest struct {
 	Forgotten      []ForgottenTopic // v7+
 	RackID         []byte           // v11+
 
-	partitions []FetchPartition // of all topics, in order
+	partitions []FetchPartition // the partitions of all topics; each FetchTopic.Partitions is a part of it
 	forgotten  []int32          // partitions of all forgotten topics, in order
 }
 
@@ -50,7 +50,7 @@ type FetchPartition struct {
 	PartitionMaxBytes  int32
 	LogStartOffset     int64 // v5+, sent by followers; otherwise -1
 	HighWatermark      int64 // v18+, tagged, sent by followers; math.MaxInt64 if absent
-	ReplicaDirectoryID UUID  // v17+, tagged, of a follower
+	ReplicaDirectoryID UUID  // v17+, tagged, sent by followers
 }
 
 // ForgottenTopic lists partitions to remove from a fetch session.

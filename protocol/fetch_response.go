@@ -6,8 +6,9 @@ import (
 	"math"
 )
 
-// FetchResponse, key 1, v0-v18, without the records. Those stay in file regions, and the response only has their
-// sizes. Fill it with AddTopic and AddPartition. After Reset it can be filled again and reuses its slices.
+// FetchResponse, key 1, v0-v18. It holds only the sizes of the records, because the records themselves are sent directly
+// from regions of the log files. Fill it with AddTopic and AddPartition. After Reset it can be filled again and reuses its
+// slices.
 //
 // AppendFrame lays out the whole answer as bytes with gaps:
 //
@@ -21,7 +22,7 @@ type FetchResponse struct {
 	NodeEndpoints []NodeEndpoint // v16+, tagged
 
 	Topics     []FetchResponseTopic
-	Partitions []FetchResponsePartition // of all topics, in order
+	Partitions []FetchResponsePartition // the partitions of all topics, in the order of Topics
 }
 
 // FetchResponseTopic is one topic of a FetchResponse. Its partitions are the next PartitionCount elements of
@@ -41,7 +42,7 @@ type FetchResponsePartition struct {
 	LogStartOffset       int64                // v5+, -1 on error
 	AbortedTransactions  []AbortedTransaction // v4+; nil is sent as null, which is what read_uncommitted gets
 	PreferredReadReplica int32                // v11+, -1 for none
-	RecordsSize          int                  // bytes that follow in place of the records; -1 is null
+	RecordsSize          int                  // size of the records in bytes; -1 is sent as null
 	DivergingEpoch       *EpochEndOffset      // v12+, tagged, not sent if nil
 	CurrentLeader        *LeaderIDAndEpoch    // v12+, tagged, not sent if nil
 	SnapshotID           *SnapshotID          // v12+, tagged, not sent if nil

@@ -21,9 +21,10 @@ type RequestHeader struct {
 	BodyPos       int    // position in the frame at which the body begins
 }
 
-// ParseRequestHeader reads the header at the start of a frame (without the four bytes of its size). The version of the
-// header depends on key and version of the request: 0, without a client id, for ControlledShutdown v0; 2, with tagged
-// fields, for flexible versions, including later ones that this broker does not know; 1 otherwise.
+// ParseRequestHeader reads the header at the start of a frame (without the four bytes of its size). The header's version
+// depends on the request's key and version. ControlledShutdown v0 uses header version 0, which has no client id. Flexible
+// versions, including later ones that this broker does not know, use header version 2, which has tagged fields. All other
+// requests use header version 1.
 //
 // It does not check that the version is supported, because an ApiVersions request of any version gets an answer. With
 // ErrUnknownAPI, the key, the version and the correlation id are still set.
@@ -51,8 +52,8 @@ func ParseRequestHeader(frame []byte) (RequestHeader, error) {
 	return h, nil
 }
 
-// AppendRequestHeader appends the header that ParseRequestHeader reads; an absent client id
-// is written as the empty string. For our own requests to other brokers.
+// AppendRequestHeader appends the header that ParseRequestHeader reads; an absent client id is written as the empty string.
+// It is used for the requests that this broker sends to other brokers.
 func AppendRequestHeader(dst []byte, h *RequestHeader) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.Key))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.Version))

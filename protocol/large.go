@@ -1,8 +1,8 @@
 package protocol
 
 // freeMemory returns how much memory the decompressed records of a batch may take without acquiring the semaphore
-// largeTurns: 8 MiB or eight times the size of the batch, whichever is larger. The batch's own size was already accounted
-// for when its request was admitted.
+// largeTurns: 8 MiB or eight times the size of the batch, whichever is larger. The allowance grows with the batch because
+// the broker has already counted the batch's own size against its memory limit for requests.
 func freeMemory(batchSize int) int { return max(8<<20, 8*batchSize) }
 
 // largeTurns is a semaphore with one slot (a "turn") for each batch whose records need more than freeMemory. A few kilobytes

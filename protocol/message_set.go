@@ -21,9 +21,9 @@ import (
 //	18/26 key     4 of length (-1 is null), then the key
 //	   value      4 of length (-1 is null), then the value
 //
-// A compressed set is one message whose value is the compressed bytes of inner messages.
-// Their offsets are absolute in magic 0; in magic 1 they count from 0, and the last one's
-// absolute offset is the wrapper's.
+// A compressed set is one message whose value is the compressed bytes of inner messages. The outer message is called the
+// wrapper. In magic 0 the inner offsets are absolute. In magic 1 they count from 0, and the wrapper's offset is the absolute
+// offset of the last inner message.
 const (
 	messageCRCPos     = 12
 	messageAttrPos    = 17
@@ -144,7 +144,8 @@ func parseMessage(b []byte) (message, error) {
 	b = b[:m.size]
 	pos := messageKeyPosV0
 	if m.magic != 0 {
-		// A message of an unknown magic is read like one of magic 1. Validator refuses it by its Record.Magic.
+		// A message of an unknown magic is read like one of magic 1. The Validator rejects it later, when it checks
+		// Record.Magic.
 		if len(b) < messageOverheadV1 {
 			return m, fmt.Errorf("%w: %d", ErrBatchLength, size)
 		}

@@ -23,7 +23,7 @@ type ProduceRequest struct {
 	TimeoutMs       int32
 	Topics          []ProduceTopic
 
-	partitions []ProducePartition // of all topics, in order
+	partitions []ProducePartition // the partitions of all topics; each ProduceTopic.Partitions is a part of it
 }
 
 // ProduceTopic is one topic of a ProduceRequest. From v13 on it has an id and no name. To look up a topic by name without
@@ -42,13 +42,14 @@ type ProducePartition struct {
 	Records []byte // nil if null, which Apache's decoder accepts too
 }
 
-// keepElements is the largest capacity with which a request's slice is kept for the next decode.
+// keepElements limits the memory that a reused request retains: a slice with a larger capacity is not kept for the next
+// Decode.
 const keepElements = 1024
 
-// Decode reads a request body into r. It refuses the same bodies as schema.Check, and the error has the position. It
-// returns ErrRequestMemory if the topics and partitions need more than memoryMax bytes (0: no limit). Slices that grow
-// to hold them can take twice as much. The limit is needed because the smallest topic has 3 bytes on the wire and 72
-// in memory. Bytes after the last field are ignored, as in Apache Kafka.
+// Decode reads a request body into r. It refuses the same bodies as schema.Check, and the error includes the byte position.
+// It returns ErrRequestMemory if the topics and partitions need more than memoryMax bytes (0: no limit). Because slices grow
+// in steps, the actual allocation can be twice that limit. The limit is needed because the smallest topic has 3 bytes on the
+// wire and 72 in memory. Bytes after the last field are ignored, as in Apache Kafka.
 func (r *ProduceRequest) Decode(version int16, body []byte, memoryMax int) (err error) {
 	defer fault.Recover(&err)
 	r.reset(version)

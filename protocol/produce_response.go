@@ -23,7 +23,7 @@ type ProduceResponse struct {
 	NodeEndpoints []NodeEndpoint // v10+, tagged
 
 	Topics     []ProduceResponseTopic
-	Partitions []ProduceResponsePartition // of all topics, in order
+	Partitions []ProduceResponsePartition // the partitions of all topics, in the order of Topics
 }
 
 // ProduceResponseTopic is one topic of a ProduceResponse. Its partitions are the next PartitionCount elements of

@@ -23,7 +23,7 @@ var ErrMalformed = errors.New("bytes are not a value of the wanted type")
 type Reader struct {
 	b   []byte
 	pos int
-	at  int // where it failed
+	at  int // position of the first failure
 	err error
 }
 
@@ -46,7 +46,7 @@ func (r *Reader) fail(err error) {
 	r.pos = len(r.b)
 }
 
-// take returns the next n bytes, or nil and fails.
+// take returns the next n bytes. If there are not that many, it records a failure and returns nil.
 func (r *Reader) take(n int) []byte {
 	if n < 0 || n > len(r.b)-r.pos {
 		r.fail(ErrTruncated)

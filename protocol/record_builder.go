@@ -22,7 +22,7 @@ type BatchOptions struct {
 	BaseOffset      int64
 	LeaderEpoch     int32
 	Codec           Codec
-	Level           int           // the codec's level in Kafka's numbers; 0 is its default
+	Level           int           // compression level, as in Kafka; 0 selects the codec's default
 	TimestampType   TimestampType // LogAppendTime puts LogAppendTimeMs into the header
 	LogAppendTimeMs int64
 	Producer        *Producer // nil for none
@@ -47,7 +47,7 @@ type BatchBuilder struct {
 
 	scratch       []byte // records to be compressed
 	count         int32
-	lastOffset    int64 // of the batch; below the base offset if it is empty
+	lastOffset    int64 // last offset of the batch; below the base offset while the batch is empty
 	baseTimestamp int64
 	maxTimestamp  int64
 }
@@ -142,7 +142,8 @@ func (w *BatchBuilder) Count() int { return int(w.count) }
 // Size returns the size of the batch if it were finished now without compression.
 func (w *BatchBuilder) Size() int { return len(w.dst) - w.start + len(w.scratch) }
 
-// SetLastOffset sets the last offset of the batch to a value beyond its last record, as compaction requires.
+// SetLastOffset sets the last offset of the batch to a value beyond its last record. Compaction uses it to keep a batch's
+// original last offset after removing records from its end.
 func (w *BatchBuilder) SetLastOffset(offset int64) { w.lastOffset = max(w.lastOffset, offset) }
 
 // Finish compresses, writes the header, and returns dst with the batch appended. Without

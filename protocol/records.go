@@ -27,7 +27,7 @@ type Record struct {
 	// Headers is input to AppendBatch and is set by ReadRecords. After WalkRecords, use AppendHeaders instead.
 	Headers    []Header
 	Sequence   int32 // -1 without a producer id
-	Magic      int8  // of the record, which in a malformed set may differ from the wrapper's
+	Magic      int8  // in a malformed legacy set, this may differ from the wrapper message's magic
 	Attributes int8  // unused in magic 2
 	SizeBytes  int32 // uncompressed size in the batch, including the length field
 
@@ -139,7 +139,7 @@ func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) 
 }
 
 // WalkRecordsUpTo is WalkRecords with a limit on each record of a compressed batch; 0 is no limit. It returns
-// ErrDecompressedRecord for a larger record; in a magic 2 batch before that record is decompressed.
+// ErrDecompressedRecord for a larger record. In a magic 2 batch, it does so before decompressing that record.
 func WalkRecordsUpTo(b []byte, h *RecordBatch, maxRecordBytes int, fn func(*Record) error) error {
 	buf := recordsBuffers.Get().(*RecordsBuffer)
 	buf.maxRecordBytes = maxRecordBytes
@@ -178,14 +178,14 @@ func ReadRecords(b []byte) ([]Record, error) {
 type recordReader struct {
 	header RecordBatch
 	left   int32            // number of records not yet read
-	rest   []byte           // bytes not yet parsed: of the batch, or of the window
+	rest   []byte           // bytes not yet parsed; points into the batch or, if compressed, the window
 	source *compress.Reader // the decompressor that refills the window; nil if the batch is not compressed
 	skim   bool             // keys, values and headers are stepped over, not kept
 	legacy legacyReader     // for magic 0 and 1
 }
 
 // begin starts a walk. If skim is true, records have no value and no headers, and Key only shows whether the key is null.
-// Then no record needs more memory than the window.
+// Skimming never needs more memory than the window, however large a record is.
 func (buf *RecordsBuffer) begin(b []byte, h *RecordBatch, skim bool) error {
 	r := &buf.reader
 	*r = recordReader{header: *h, skim: skim}

@@ -31,7 +31,7 @@ func (r *SASLHandshakeRequest) Decode(version int16, body []byte) (err error) {
 // SASLHandshakeResponse, key 17, v0-v1.
 type SASLHandshakeResponse struct {
 	ErrorCode  ErrorCode
-	Mechanisms []string // those enabled on the listener
+	Mechanisms []string // the mechanisms that are enabled on the listener
 }
 
 // AppendFrame appends the whole answer: frame size, response header, body.

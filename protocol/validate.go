@@ -7,14 +7,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// Origin tells where records to append come from. That decides which checks they must pass.
+// Origin identifies the source of the records to be appended, which determines the checks that they must pass.
 type Origin int8
 
 // The origins.
 const (
 	OriginClient      Origin = iota // a Produce request: nothing is trusted
 	OriginCoordinator               // our own group and transaction coordinators: may write control batches
-	OriginReplica                   // a leader's log, by fetching: offsets are taken as they are
+	OriginReplica                   // fetched from the leader: the offsets are kept unchanged
 )
 
 // ValidateSettings are the rules for produced records. They come from the request, the topic's settings and the
@@ -29,7 +29,7 @@ type ValidateSettings struct {
 	TimestampBeforeMaxMs int64 // message.timestamp.before.max.ms; math.MaxInt64 for no limit
 	TimestampAfterMaxMs  int64 // message.timestamp.after.max.ms
 	MaxMessageBytes      int32 // max.message.bytes; 0 is no limit
-	MaxRecordBytes       int32 // max.decompressed.message.bytes, of compressed batches; 0 is no limit
+	MaxRecordBytes       int32 // max.decompressed.message.bytes, for compressed batches; 0 is no limit
 	CompactedTopic       bool  // every record needs a key
 	NowMs                int64
 	FirstOffset          int64
@@ -41,12 +41,12 @@ const CodecProducer Codec = -1
 
 // ValidateResult holds the bytes to append and what validation has learned about them.
 type ValidateResult struct {
-	// Batches is the input, patched in place and cut after its last whole batch, or rewritten bytes that the Validator
-	// owns until its next call. Except for OriginReplica it is one magic 2 batch. It is empty if the input held no
-	// whole batch, which Produce allows below version 3.
+	// Batches holds the bytes to append. They are either the input, patched in place and cut after its last whole batch, or
+	// a rewritten copy, which is valid until the next call of the Validator. Except for OriginReplica it is one magic 2
+	// batch. It is empty if the input held no whole batch, which Produce allows below version 3.
 	Batches   []byte
 	Rewritten bool
-	Header    RecordBatch // of the batch in Batches (the last one, for OriginReplica)
+	Header    RecordBatch // header of the batch in Batches (of the last one, for OriginReplica)
 
 	RecordCount                 int64
 	FirstOffset                 int64 // -1 if there are no records
@@ -56,8 +56,8 @@ type ValidateResult struct {
 	LogAppendTimeMs             int64 // -1 unless the topic's timestamp type is LogAppendTime
 }
 
-// Assign gives the validated batch another first offset and leader epoch. Both are outside the CRC, so a log can
-// validate before it takes its lock and assign offsets under the lock. Not for OriginReplica.
+// Assign gives the validated batch another first offset and leader epoch. Both are outside the CRC, so a log can validate
+// before it takes its lock and assign offsets under the lock. Assign must not be used for OriginReplica.
 func (r *ValidateResult) Assign(firstOffset int64, leaderEpoch int32) {
 	if len(r.Batches) == 0 {
 		return
@@ -106,7 +106,7 @@ type Validator struct {
 	targetCodec  Codec
 	maxTimestamp int64
 	count        int64 // number of valid records
-	sequential   bool  // offsets count up from the base offset
+	sequential   bool  // true while the records' offsets are consecutive from the base offset
 	errs         *recordErrors
 }
 
@@ -370,8 +370,8 @@ func (v *Validator) rebuilt(s *ValidateSettings, r *ValidateResult) error {
 	return err
 }
 
-// validateReplicated checks batches that a leader has already numbered: sizes, CRCs and
-// offsets that go up. They may be of any magic, and any number.
+// validateReplicated checks batches that a leader has already numbered: sizes, CRCs and offsets that go up. There may be any
+// number of batches, of any magic.
 func validateReplicated(records []byte, r *ValidateResult) error {
 	*r = ValidateResult{FirstOffset: -1, LastOffset: -1, MaxTimestamp: -1, ShallowOffsetOfMaxTimestamp: -1, LogAppendTimeMs: -1}
 	size := 0

@@ -16,7 +16,7 @@ type RecordError struct {
 // so errors.As finds both that error and the code. Produce v8 and later also send the per-record errors.
 type InvalidRecordsError struct {
 	Err     *Error
-	Records []RecordError // the first maxRecordErrors of them
+	Records []RecordError // the errors of the first maxRecordErrors invalid records
 }
 
 // maxRecordErrors limits how many invalid records one error lists. Apache Kafka lists all of them, but a batch can hold a
@@ -32,7 +32,7 @@ func (e *InvalidRecordsError) Unwrap() error { return e.Err }
 type recordErrors struct {
 	list      []RecordError
 	total     int
-	timestamp bool // one of them is a bad timestamp
+	timestamp bool // at least one record has an invalid timestamp
 }
 
 func (v *Validator) refuse(index int32, code ErrorCode, message string) {

@@ -5,8 +5,9 @@ import (
 	"io"
 )
 
-// ShapeError refuses records whose form the version of the Produce request does not allow. The partition has not been
-// looked up then, so the response has no log start offset.
+// ShapeError reports that a partition's records have a form, such as the number of batches, the magic or the codec, that
+// this version of the Produce request does not allow. Such an error counts as found before the partition is looked up, so
+// the response has no log start offset.
 type ShapeError struct{ Err *Error }
 
 func (e *ShapeError) Error() string { return e.Err.Error() }
@@ -28,8 +29,8 @@ func CheckProduceShape(records []byte, version int16) error {
 	return checkRequest(records, version, &h)
 }
 
-// CheckFirstBatch returns a [*ShapeError] if the records of a Produce request do not begin with a batch or message,
-// judging by size and magic. It accepts records that are too short to have both.
+// CheckFirstBatch returns a [*ShapeError] if the records of a Produce request do not begin with a batch or message, judging
+// by size and magic. It returns nil if the input is too short to contain these two fields.
 func CheckFirstBatch(records []byte) error {
 	if len(records) < BatchMagicPos+1 {
 		return nil
@@ -82,7 +83,7 @@ type batchSet struct {
 	first RecordBatch
 	count int
 	size  int   // total size of the complete batches, without a partial one at the end
-	codec Codec // of the last batch that is compressed
+	codec Codec // codec of the last compressed batch; CodecNone if there is none
 }
 
 // checkBatches checks each batch on its own. Apache Kafka makes these checks before it takes the lock of the log.

@@ -59,8 +59,8 @@ func longUvarlong(b []byte) (u uint64, size int) {
 
 func zigzag64(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
-// varbytes reads bytes with a varint length before them, of which -1 (any negative one,
-// as in Java) is null.
+// varbytes reads bytes that are prefixed with their length as a varint. A length of -1 means null, and so does any other
+// negative length, as in Apache Kafka.
 func varbytes(b []byte) (v, rest []byte, ok bool) {
 	length, n := varint(b)
 	if n == 0 {

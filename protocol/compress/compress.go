@@ -19,8 +19,8 @@ const (
 	LZ4Legacy int8 = 0x43
 )
 
-// DefaultLevel as a level means the codec's own default. No Kafka level of gzip or lz4 is
-// 0, and zstd's 0 means its default as well.
+// DefaultLevel selects the codec's own default level. The value 0 is free for this purpose: it is not a valid gzip or lz4
+// level in Kafka, and for zstd it already means the default.
 const DefaultLevel = 0
 
 var (

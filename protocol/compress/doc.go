@@ -1,13 +1,13 @@
-// Package compress implements the four codecs of Kafka's record formats (gzip, snappy, lz4, zstd). The reference is what
-// Kafka's Java clients write: snappy in xerial framing or raw, lz4 frames of independent blocks with either the correct
+// Package compress implements the four codecs of Kafka's record formats (gzip, snappy, lz4, zstd). It follows the formats
+// that Kafka's Java clients write: snappy in xerial framing or raw, lz4 frames of independent blocks with either the correct
 // header checksum or the wrong one of magic 0, and zstd frames that do not declare their content size.
 //
 // There are two APIs. [AppendDecompress] and [AppendCompress] work on whole byte slices; a [Reader] decompresses a batch
 // piece by piece, in memory that does not depend on the size of the output. Both ways to decompress take a limit on the
 // output and fail with [ErrTooLarge] beyond it, so that a small batch cannot cause a large allocation or a long computation.
 //
-// Any number of goroutines may use this package at once, but a Reader belongs to one goroutine at a time. A Reader
-// that needs much memory waits until others have released theirs, so a goroutine must not hold two Readers at once.
-// The only package state is what these waits need, and pools of codec states. The pools keep nothing of the data that
-// a later user could see.
+// Any number of goroutines may use this package at once, but a Reader belongs to one goroutine at a time. A Reader that
+// needs much memory waits until others have released theirs, so a goroutine must not hold two Readers at once. The only
+// package state is the semaphore for this waiting, and pools of encoders and decoders. The pools never expose one caller's
+// data to a later caller.
 package compress

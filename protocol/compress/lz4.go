@@ -117,8 +117,8 @@ func (r *Reader) lz4Header() error {
 	if len(r.src) < end+1 {
 		return errShort
 	}
-	// Kafka's magic 0 computed the checksum over the frame's magic number too, and its
-	// readers have ignored it there ever since.
+	// For magic 0 messages, Kafka wrongly included the frame's magic number in this checksum. Kafka's readers therefore
+	// ignore the checksum in such messages, and so does this one.
 	if r.codec != LZ4Legacy && r.src[end] != byte(xxh32(r.src[4:end])>>8) {
 		return errLZ4Header
 	}

@@ -10,12 +10,12 @@ import (
 )
 
 // zstd is decompressed in bounded memory. A decoder must keep its most recent output, called the window. The frame header
-// claims the size of that window, and level 3 of the Java clients claims 2 MiB for every batch, however small. So a frame
+// claims the size of that window, and the Java clients, at level 3, claim 2 MiB for every batch, however small. So a frame
 // is first decompressed as a whole, into memory that grows with the real output and serves as the window. If the output
 // exceeds zstdWindow, decompression starts again, as a stream with a ring buffer of the size of the frame's window. Frames
-// with a larger window than zstdWindow (levels 20 to 22 of zstd) are decompressed as a whole, up to the caller's limit. If
-// their output exceeds zstdWindow, only a few are decompressed at a time. docs/decisions/0005-zstd-windows.md has the
-// reasons.
+// with a larger window than zstdWindow (levels 20 to 22 of zstd) are decompressed as a whole, up to the caller's limit. To
+// bound memory, only two such frames with more than zstdWindow bytes of output are decompressed at a time.
+// docs/decisions/0005-zstd-windows.md has the reasons.
 const (
 	zstdWindow    = 8 << 20 // the window of level 19
 	zstdMaxWindow = 1 << 27 // the window of level 22, and the largest that zstd-jni reads
@@ -145,13 +145,13 @@ func (r *Reader) closeZstd() {
 	}
 }
 
-// zstdWriteWindow is the window written: that of zstd's own level 3.
+// zstdWriteWindow is the window size used for compression. It is the size that the reference zstd library uses at level 3.
 const zstdWriteWindow = 2 << 20
 
 var zstdEncoders [zstd.SpeedBestCompression + 1]sync.Pool // of *zstd.Encoder, by speed
 
-// appendZstd maps Kafka's levels onto the four speeds of the library: up to 2 fastest, 3
-// to 5 default, 6 to 9 better, above best.
+// appendZstd appends src, compressed with zstd, to dst. It maps Kafka's levels to the library's four speeds: levels up to 2
+// are "fastest", 3 to 5 "default", 6 to 9 "better", and higher levels "best".
 func appendZstd(dst []byte, level int, src []byte) ([]byte, error) {
 	if level == DefaultLevel {
 		level = 3

@@ -19,7 +19,7 @@ type Error struct {
 	text     string
 }
 
-// Error says what went wrong and where. It quotes nothing that has come from outside.
+// Error says what went wrong and where. It never quotes the untrusted input.
 func (e *Error) Error() string { return fmt.Sprintf("panic in %s: %s", e.Function, e.text) }
 
 // Recover is deferred around a decoder. It recovers a panic and stores it in err. With the build tag "invariants" it does

@@ -24,7 +24,7 @@ var (
 type FieldError struct {
 	Message string // "FetchRequest"
 	Version int16
-	Field   string // as Apache spells it; "" if it is about no field in particular
+	Field   string // name in Apache's definitions; "" if the error concerns no particular field
 	Pos     int    // position in the body
 	Err     error
 }
@@ -47,16 +47,17 @@ type Limits struct {
 // Estimate is the cost of decoding a body.
 type Estimate struct {
 	MemoryBytes   int // upper bound on what kmsg's ReadFrom allocates, not counting the body
-	Elements      int // of all arrays together
-	RepeatedBytes int // see [Repeated]; of all names together
+	Elements      int // total number of elements in all arrays
+	RepeatedBytes int // sum of [Repeated] over the names in the body
 	TrailingBytes int // bytes after the last field; Apache ignores them, and so does kmsg
 }
 
 // ordinaryNameBytes is longer than any valid topic name.
 const ordinaryNameBytes = 256
 
-// Repeated returns the cost in bytes of repeating a name for each element that belongs to it, as error messages and audit
-// events repeat a topic's name for each of its partitions. Only the part of the name beyond ordinaryNameBytes counts.
+// Repeated estimates the bytes needed to repeat a name once for each array element that belongs to it. For example, error
+// messages and audit events repeat a topic's name for each of its partitions, so one very long name can cost much memory.
+// Only the part of the name beyond ordinaryNameBytes counts.
 func Repeated(nameBytes, elements int) int { return max(0, nameBytes-ordinaryNameBytes) * elements }
 
 // Check walks the body of a request, which begins after the request header. It returns an error if the body cannot be
@@ -129,8 +130,8 @@ func (w *walker) message(m *Message) (Estimate, error) {
 	return Estimate{MemoryBytes: w.memory, Elements: w.elements, RepeatedBytes: w.repeated, TrailingBytes: w.remaining()}, nil
 }
 
-// Costs of kmsg's unknown tags: a map in each struct that has any, and its slots. The
-// slots count twice over, as the map grows by doubling.
+// kmsg stores the unknown tags of a struct in a map. These are the estimated sizes of one such map and of one entry. The
+// entry size is doubled, because the map grows by doubling.
 const (
 	tagMapBytes  = 400
 	tagSlotBytes = 200
@@ -148,8 +149,7 @@ func (w *walker) fail(f *Field, err error) bool {
 	return false
 }
 
-// allocate accounts for one allocation of n bytes, with what the size classes of Go's
-// allocator add to it.
+// allocate accounts for one allocation of n bytes, plus the overhead from rounding up to a size class of Go's allocator.
 func (w *walker) allocate(n int) bool {
 	if n == 0 {
 		return true

@@ -37,7 +37,7 @@ func (v Versions) Contain(version int16) bool {
 // Field is one field of a message or struct. In versions within Tagged it is in the tag section, if it is present. In
 // other versions within Versions it is always on the wire. In all others it does not exist.
 type Field struct {
-	Name     string // as Apache spells it
+	Name     string // the field's name in Apache Kafka's message definitions
 	Kind     Kind
 	Array    bool     // an array of Kind
 	Versions Versions // the versions in which the field exists
@@ -45,7 +45,7 @@ type Field struct {
 	Tagged   Versions // the versions in which it is a tagged field
 	Tag      uint8    // its tag number in those versions
 	GoSize   uint16   // upper bound on the size of one element as a kmsg Go value; only for arrays and nullable structs
-	Fields   []Field  // of a struct, in wire order
+	Fields   []Field  // the struct's fields, in wire order; only if Kind is Struct
 }
 
 // Message is a request or a response.
@@ -56,7 +56,7 @@ type Message struct {
 	Fields   []Field
 }
 
-// Never is the first flexible version of a message that has none.
+// Never is the value of Message.Flexible for a message that has no flexible version.
 const Never = 1<<15 - 1
 
 // API is one API key. Min to Max are the versions that Apache Kafka 3.9 or 4.3 serves if unstable versions are not

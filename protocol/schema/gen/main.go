@@ -4,8 +4,8 @@
 //
 //	go run ./protocol/schema/gen -dir protocol kafka-clients-3.9.2.jar kafka-clients-4.4.0.jar
 //
-// With -records it writes the tables of package recordjson from the jars of one release, those
-// of the records that brokers keep in logs of their own:
+// With -records it writes the tables of package recordjson from the jars of one release. These tables describe the records
+// that brokers write to their internal logs:
 //
 //	go run ./protocol/schema/gen -records cmd/barnabas/recordjson/tables_gen.go kafka-clients-4.4.0.jar \
 //		kafka-{group-coordinator,transaction-coordinator,share-coordinator,metadata}-4.4.0.jar
@@ -76,7 +76,7 @@ func run(dir, olderJar, newerJar string) error {
 // lastKey is the last API key of the newer jar; the table is indexed by key.
 const lastKey = 94
 
-// definition is a message definition file. Comments apart it is JSON.
+// definition is a message definition file. The file is JSON with comments.
 type definition struct {
 	APIKey                *int16 `json:"apiKey"`
 	Type, Name            string
@@ -92,7 +92,7 @@ type jsonField struct {
 	Versions         string
 	NullableVersions string
 	TaggedVersions   string
-	Tag              json.Number // a number, in places in quotes
+	Tag              json.Number // a number, which some definitions put in quotes
 	Fields           []jsonField
 }
 
@@ -224,7 +224,7 @@ func parseVersions(s string) versions {
 
 type field struct {
 	name                       string
-	kind                       string // as schema's constants
+	kind                       string // name of a schema.Kind constant
 	array                      bool
 	versions, nullable, tagged versions
 	tag                        int
@@ -326,9 +326,9 @@ func mergeAPI(key int16, older, newer jar) (api, error) {
 	return a, nil
 }
 
-// mergeMessage makes one tree of two definitions of a message. The newer one speaks for
-// its versions, the older one for those below. Then it compares, for each version, what
-// the merged tree puts on the wire with what the definition does.
+// mergeMessage merges two definitions of a message into one field tree. The newer definition is used for the versions that
+// it covers, and the older one for earlier versions. It then checks, for each version, that the merged tree has the same
+// wire format as the original definition.
 func mergeMessage(name string, served versions, older, newer definition) message {
 	oldValid, newValid := parseVersions(older.ValidVersions), parseVersions(newer.ValidVersions)
 	oldValid, newValid = oldValid.intersect(served), newValid.intersect(served)
@@ -392,8 +392,8 @@ func mergeFields(older, newer []field, dropped versions) []field {
 	return out
 }
 
-// wire describes what a version puts on the wire; two messages with the same description
-// are read by the same decoder. Names are left out, Apache renames.
+// wire describes what a version puts on the wire; two messages with the same description are read by the same decoder. Field
+// names are left out, because Apache Kafka sometimes renames fields.
 func (m message) wire(v int) string {
 	var s strings.Builder
 	if m.flexible.contain(v) {
@@ -435,9 +435,9 @@ func (f field) wire(s *strings.Builder, v int) {
 	s.WriteByte(' ')
 }
 
-// kmsgSizes are the structs of kmsg that have more fields than our definitions: those
-// into which it puts several of Apache's structs, and those of which it knows newer
-// versions. A test of package schema finds them.
+// kmsgSizes overrides the computed size, in bytes, of the kmsg structs that have more fields than Apache's definitions. That
+// happens where kmsg merges several of Apache's structs into one, or knows newer versions. A test in package schema detects
+// missing entries.
 var kmsgSizes = map[string]int{
 	"ApiVersionsRequest":                     64,
 	"StopReplicaRequest.UngroupedPartitions": 80,
@@ -446,7 +446,7 @@ var kmsgSizes = map[string]int{
 	"TxnOffsetCommitRequest.Topics":          64,
 }
 
-// goSize is the most that kmsg's Go form of a field takes inside its struct. kmsg turns a
+// goSize returns an upper bound on the size of the field within its kmsg struct. It is not exact, because kmsg turns a
 // nullable string into a pointer, which is smaller.
 func (f field) goSize() int {
 	if f.array {
@@ -483,7 +483,7 @@ func structSize(fields []field) int {
 		}
 		size = (size+align-1)/align*align + n
 	}
-	return (size+7)/8*8 + 8 // the unknown tags
+	return (size+7)/8*8 + 8 // 8 more bytes for kmsg's map of unknown tags
 }
 
 func tables(apis []api) string {
