@@ -25,14 +25,14 @@ const (
 // from the metadata log or arrive in a request from the controller.
 type Command struct {
 	protocol.TopicPartition
-	TopicID protocol.UUID // zero for a topic that has none
+	TopicID protocol.UUID // zero if the topic has no id
 	Action  Action
 
 	ControllerEpoch int32
 	LeaderEpoch     int32 // -1 in Stop and StopAndDelete matches any epoch
 
 	// For BecomeLeader and BecomeFollower.
-	Leader         int32 // -1: there is none
+	Leader         int32 // -1 if the partition has no leader
 	PartitionEpoch int32
 	Replicas       []int32
 	Adding         []int32 // the members of Replicas that a reassignment is adding

@@ -60,8 +60,8 @@ func (c *commitList) noteGaveUp() {
 	c.count.Store(int32(len(c.waiting)))
 }
 
-// reached completes the writers that wait for highWatermark or a lower offset. It does nothing if leaderEpoch, the epoch
-// in which the high watermark got there, has ended.
+// reached completes the writers that wait for highWatermark or a lower offset. The argument leaderEpoch is the epoch in
+// which the high watermark was raised. If that epoch has ended, the call does nothing.
 func (c *commitList) reached(leaderEpoch int32, highWatermark int64) {
 	if c.count.Load() == 0 {
 		return

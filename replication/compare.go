@@ -10,12 +10,13 @@ import (
 )
 
 // A log without leader epochs, which means one in an old message format, does not show where it diverges from the log of a
-// new leader. Both logs contain all committed records. But a follower's high watermark lags behind the leader's, and after
-// a crash it can be seconds old. Apache Kafka truncates to the high watermark at once: if the leader dies before the
-// follower has copied the rest again, committed records can be lost. So this follower keeps its log, fetches the records
-// above its high watermark, compares them with its own, and removes only what differs.
+// new leader. Both logs contain all committed records. But a follower's high watermark lags behind the leader's, and after a
+// crash it can be seconds old. Apache Kafka truncates a follower's log to its high watermark at once. If the leader then
+// dies before the follower has fetched the truncated records again, committed records can be lost. So this follower keeps
+// its log, fetches the records above its high watermark, compares them with its own, and removes only what differs.
 
-// comparesFrom returns the offset from which the log must be compared with that of a new leader, -1 if it need not be.
+// comparesFrom returns the offset at which to start comparing the log with a new leader's log, or -1 if no comparison is
+// needed.
 func (p *Partition) comparesFrom() int64 {
 	l, err := p.Log()
 	if err != nil || l.LatestEpoch() >= 0 || l.HighWatermark() >= l.LogEndOffset() {

@@ -10,7 +10,7 @@ import (
 // and not on the size of the session. A broker follows thousands of partitions, and most of them are quiet.
 // Lock order: waiterList.mu, then Feed.mu. wake is called with no lock held.
 type Feed struct {
-	Broker int32 // the follower; constant
+	Broker int32 // the follower's broker id; never changes
 
 	mu      sync.Mutex
 	closed  bool

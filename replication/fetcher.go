@@ -16,7 +16,7 @@ import (
 type fetcher struct {
 	manager *Manager
 	source  int32
-	wake    chan struct{} // holds one token while changes is not empty
+	wake    chan struct{} // signaled when the map changes gets an entry
 
 	mu      sync.Mutex
 	changes map[*Partition]int32 // pending changes: the leader epoch in which to follow each partition, or noLeader to stop
@@ -29,7 +29,7 @@ type fetcher struct {
 	touched    map[*followed]struct{} // partitions whose state may have changed since the last request
 	delayed    map[*followed]struct{} // partitions that are left out of fetches until their notBefore time
 	startsSeen time.Time              // when noticeLogStarts last checked all partitions
-	logsFailed int64                  // log.Manager.Failures when noticeFailures last checked all partitions
+	logsFailed int64                  // value of log.Manager.Failures at the last check by noticeFailures
 	failures   int                    // consecutive failures of the connection
 	byNames    bool                   // the leader does not support topic ids in Fetch
 }
@@ -97,8 +97,9 @@ func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 // syncPatience is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
 const syncPatience = 500 * time.Millisecond
 
-// awaitSynced waits until the records appended to durable topics are on the disk. This must happen before the next fetch,
-// because its offsets tell the leader that this replica has the records, and the leader then acknowledges them.
+// awaitSynced waits until the records appended to topics that sync on every replica (log.DurableOn) are on the disk. This
+// must happen before the next fetch, because its offsets tell the leader that this replica has the records, and the leader
+// then acknowledges them.
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
@@ -219,7 +220,8 @@ func (f *fetcher) takeChanges() {
 	}
 }
 
-// request builds the next request. Its results are as for next, but it does not apply the controller's changes.
+// request builds the next request. Its results have the same meaning as those of fetcher.next. Unlike that method, it does
+// not apply the controller's changes first.
 func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	if f.session.isNew() {
 		f.beginSession()
@@ -285,8 +287,8 @@ func (f *fetcher) noticeLogStarts(now time.Time) {
 // throttledPause is how often a throttled partition checks whether its throttle has changed.
 const throttledPause = time.Second
 
-// noticeFailures removes partitions whose logs have failed from the session with the next request. The leader assumes that
-// every replica in the session is healthy, and would let it join the ISR.
+// noticeFailures finds partitions whose logs have failed, so that the next request removes them from the fetch session.
+// Otherwise the leader, which assumes that every replica in the session is healthy, would let a failed replica join the ISR.
 func (f *fetcher) noticeFailures() {
 	failures := f.manager.opts.Logs.Failures()
 	if failures == f.logsFailed {

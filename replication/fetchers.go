@@ -19,7 +19,7 @@ type LeaderConnection interface {
 // fetchers replicates the partitions that this broker follows. It runs one goroutine for each leader broker.
 type fetchers struct {
 	manager *Manager
-	ctx     context.Context // ends all fetchers
+	ctx     context.Context // cancelling it stops all fetchers
 	wg      sync.WaitGroup
 
 	mu        sync.Mutex

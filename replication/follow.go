@@ -63,8 +63,8 @@ func (p *Partition) changeFollowed(change func(*log.Log) error) error {
 	return change(l)
 }
 
-// truncateDiverging removes the records that the leader in leaderEpoch does not have. epoch and endOffset are from the
-// leader's response: in its log, epoch ends at endOffset.
+// truncateDiverging removes the records that the leader in leaderEpoch does not have. The arguments epoch and endOffset are
+// the diverging epoch from the leader's response, and the offset at which that epoch ends in the leader's log.
 func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64) error {
 	return p.changeFollowed(func(l *log.Log) error {
 		to := l.DivergingOffset(epoch, endOffset)

@@ -30,7 +30,7 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 	for len(waiting) > 0 {
 		select {
 		case r := <-results:
-			delete(waiting, r.p) // an error means that another broker leads already
+			delete(waiting, r.p) // an error means that this broker no longer leads, so the wait is over too
 		case <-ctx.Done():
 			for p := range waiting {
 				behind = append(behind, p.TopicPartition)

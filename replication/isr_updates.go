@@ -26,7 +26,7 @@ type isrUpdates struct {
 	wake    chan struct{} // holds one token while proposals are pending
 
 	mu      sync.Mutex
-	pending map[*Partition]isrUpdate // bounded by the partitions that are led here
+	pending map[*Partition]isrUpdate // proposals not yet sent; at most one per partition
 
 	shrinks, expands atomic.Int64 // ISR changes that the controller has accepted
 }
@@ -94,7 +94,7 @@ func (u *isrUpdates) ask(ctx context.Context) (done bool) {
 type ISRRequest struct {
 	metadata.AlterPartition
 	updates *isrUpdates
-	asked   []*Partition // in the order of the request
+	asked   []*Partition // the partitions in the request, in the same order
 	pending map[*Partition]isrUpdate
 }
 
@@ -102,9 +102,9 @@ type ISRRequest struct {
 // postponed.
 //
 // The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
-// because one of them has to take over. The proposal is kept, because the log may return to service before there is a new
-// leader, and the leader makes no other proposal until this one is answered. Nor can the leader drop it, because the
-// controller may have accepted it even though no response arrived.
+// because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
+// there is a new leader, and the leader makes no other proposal until this one is answered. Also, the controller may already
+// have accepted it even though no response arrived.
 func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// leader decides, for one partition that this broker leads in one leader epoch, how far the records are committed and
-// which replicas should be in sync. It does no I/O: the caller passes each event to the step method and acts on the
-// result.
+// leader is the state machine for one partition that this broker leads, during one leader epoch. It decides how far the
+// records are committed and which replicas should be in sync. It does no I/O: the caller passes each event to the step
+// method and acts on the result.
 //
 // A fetch at an offset proves that the replica has all records below it, so we call that the replica's proven offset. The
 // high watermark is the smallest proven offset over the in-sync replicas. While a change of the ISR is on its way to the
@@ -20,7 +20,7 @@ type leader struct {
 	self       int32
 	epochStart int64 // log end offset at which the leader epoch began
 	maxLag     time.Duration
-	// eligible reports whether a broker with the given broker epoch may be in an ISR.
+	// The function eligible reports whether a broker with the given broker epoch may be in an ISR.
 	eligible func(broker int32, epoch int64) bool
 
 	partitionEpoch int32
@@ -44,11 +44,11 @@ type follower struct {
 	logEndAtFetch int64     // the leader's log end offset at that fetch
 	caughtUp      time.Time // the latest time at which it is known to have had the whole log
 	hungUp        time.Time // when it closed its connection; zero if it has fetched since
-	left          time.Time // when it left the ISR; fetches that arrived earlier are ignored, even if still waiting
+	left          time.Time // when it left the ISR; fetch requests that arrived before then are ignored
 }
 
-// event is something that happened to a partition. The kind field determines which other fields are used, as noted on each
-// field. The now field is used by every kind.
+// event is something that happened to a partition. The kind field determines which other fields are used: the comment on
+// each field lists the kinds that use it. The now field is used by every kind.
 type event struct {
 	kind eventKind
 	now  time.Time
@@ -80,7 +80,7 @@ const (
 
 // proposal is an ISR change that a leader requests from the controller.
 type proposal struct {
-	partitionEpoch int32 // of the state on which the proposal is based
+	partitionEpoch int32 // partition epoch of the state on which the proposal is based
 	isr            []int32
 	brokerEpochs   []int64 // broker epoch of each member of isr, -1 if unknown
 	isExpansion    bool
@@ -102,7 +102,7 @@ func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Dur
 func (l *leader) step(e event) (highWatermark int64, wish *proposal) {
 	for i := range l.followers {
 		if f := &l.followers[i]; e.logEnd > l.logEnd && f.proven == l.logEnd {
-			f.caughtUp = e.now // it had everything until now, even if its last fetch was long ago
+			f.caughtUp = e.now // the follower had the whole log until now, however old its last fetch
 		}
 	}
 	l.logEnd = max(l.logEnd, e.logEnd)
@@ -152,9 +152,9 @@ func (l *leader) isSettled() bool {
 	return true
 }
 
-// awaited returns the followers that need only one more fetch to join the ISR. They must be prompted, because a follower
-// that has caught up no longer lists the partition in its fetches. At its last fetch it may have been ineligible, or
-// another ISR change may have been in flight.
+// awaited returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
+// read the partition again, because a follower that has caught up no longer lists the partition in its fetches. Such a
+// follower can be outside the ISR because, at its last fetch, it was not eligible or another ISR change was in flight.
 func (l *leader) awaited(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
@@ -177,9 +177,9 @@ func (l *leader) follower(broker int32) *follower {
 	return nil
 }
 
-// isBack reports whether a follower outside the ISR fetches for the first time since it left the ISR, closed its
-// connection or registered again. It must then catch up anew, like a new replica. If it still counted as one that has kept
-// up, the high watermark would wait for all that it has to copy, for up to maxLag.
+// isBack reports whether a follower outside the ISR fetches for the first time since it left the ISR, closed its connection
+// or registered again. It must then catch up anew, like a new replica. If the leader still treated it as having kept up, the
+// high watermark would stall for up to maxLag while the follower copies the records that it missed.
 func (l *leader) isBack(f *follower, e *event) bool {
 	return (f.proven < 0 || !f.hungUp.IsZero() || f.epoch != e.brokerEpoch) && !slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
 }
@@ -190,7 +190,7 @@ func (f *follower) noteFetch(e *event) {
 	case e.offset >= e.logEnd:
 		f.caughtUp = e.now
 	case e.offset >= f.logEndAtFetch && f.fetched.After(f.caughtUp):
-		f.caughtUp = f.fetched // it now has everything the leader had at its previous fetch
+		f.caughtUp = f.fetched // the follower now has all records that the leader had at the previous fetch
 	}
 	f.epoch, f.proven, f.logStart = e.brokerEpoch, e.offset, e.logStart
 	f.fetched, f.logEndAtFetch, f.hungUp = e.now, e.logEnd, time.Time{}
@@ -206,10 +206,10 @@ func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
 // connection reconnects sooner than this; Apache Kafka's followers reconnect after one second.
 const hungUpPatience = 1500 * time.Millisecond
 
-// isGone reports whether the process of a follower has probably ended. The follower has closed its connection, has not
-// come back within hungUpPatience, and has lacked records for at least a third of that time. Without this rule acks=all
-// would wait until the follower's session with the controller expires, which takes seconds. isGone returns false for an
-// in-sync follower if the ISR would have fewer than min.insync.replicas members without it.
+// isGone reports whether the process of a follower has probably ended. That is assumed if the follower has closed its
+// connection, has not come back within hungUpPatience, and has lacked records for at least a third of that time. Without
+// this rule acks=all would wait until the follower's session with the controller expires, which takes seconds. isGone
+// returns false for an in-sync follower if the ISR would have fewer than min.insync.replicas members without it.
 func (l *leader) isGone(f *follower, now time.Time) bool {
 	return !f.hungUp.IsZero() && now.Sub(f.hungUp) >= hungUpPatience && now.Sub(f.caughtUp) >= hungUpPatience/3 &&
 		(len(l.isr) > l.minInSync || !slices.Contains(l.isr, f.broker))
@@ -220,8 +220,8 @@ func (l *leader) counts(f *follower, now time.Time) bool {
 	if slices.Contains(l.isr, f.broker) || slices.Contains(l.proposed, f.broker) {
 		return true
 	}
-	// A follower that has kept up is about to join the ISR. If the high watermark ran ahead of it, it could never join
-	// while producers write all the time.
+	// A follower that has kept up is about to join the ISR. Joining requires reaching the high watermark. If the high
+	// watermark did not wait for this follower, it might never join under a continuous stream of writes.
 	return f.proven >= 0 && l.hasKeptUp(f, now) && l.eligible(f.broker, f.epoch)
 }
 

@@ -41,7 +41,7 @@ func (p *Partition) WatchLowWatermark(wake func()) (stop func()) {
 
 // lowWatermarkWatchers are DeleteRecords requests that wait for followers.
 type lowWatermarkWatchers struct {
-	count atomic.Int32 // read without mu, because there is hardly ever a watcher
+	count atomic.Int32 // number of watchers; read without mu, because there is hardly ever one
 	mu    sync.Mutex
 	all   []*lowWatermarkWatcher
 }

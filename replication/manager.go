@@ -48,9 +48,9 @@ type Options struct {
 	// Throttle limits the replication rate of selected partitions. Nil means no limit.
 	Throttle Throttle
 
-	// NoBackground starts no goroutines: a simulation calls the methods in steps.go instead.
+	// If NoBackground is true, the manager starts no goroutines, and a simulation calls the methods in steps.go instead.
 	NoBackground bool
-	Now          func() time.Time // time.Now
+	Now          func() time.Time // the clock; time.Now by default
 }
 
 // Throttle limits how fast followers catch up.
@@ -95,7 +95,7 @@ type Manager struct {
 	wg       sync.WaitGroup
 
 	applying        sync.Mutex // serializes Apply and Configure; locked before mu
-	controllerEpoch int32      // from the newest command; the applying mutex guards this field and the next two
+	controllerEpoch int32      // from the newest command; this field and the next two are guarded by m.applying
 	settingsOf      func(topic string) TopicSettings
 	unready         map[*Partition]bool // partitions for startUnready to retry; true if the replica was in sync before
 
@@ -473,8 +473,8 @@ func (m *Manager) startUnready() {
 }
 
 // openLog returns the log of a partition, and creates it if there is none. If the replica was in sync, it may have had
-// records that no other replica has. Then openLog creates an empty log only if the old one cannot be in a directory that
-// is offline.
+// records that no other replica has. In that case openLog refuses to create an empty log if the old one might be in an
+// offline data directory.
 func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log, error) {
 	if l := m.opts.Logs.Get(p.TopicPartition); l != nil {
 		switch id := l.TopicID(); {
@@ -488,9 +488,9 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 			l.SetConfig(cfg)
 			return l, nil
 		}
-		// The log belongs to an earlier topic with the same name, or might, because its topic id is unreadable. In both
-		// cases the leader has all the records. The directory is renamed as a stray and not deleted, because no command
-		// requested a deletion.
+		// The log belongs to an earlier topic with the same name, or might, because its topic id is unreadable. In neither
+		// case is the log needed: any records of the current topic can be fetched from the leader. The directory is renamed
+		// as a stray and not deleted, because no command requested a deletion.
 		m.opts.Logger.Warn("setting aside an existing log whose topic id is different or unreadable", "topic", p.Topic,
 			"partition", p.Partition, "found", l.TopicID().String(), "expected", p.TopicID.String(), "dir", l.Dir())
 		if err := m.opts.Logs.MarkStray(p.TopicPartition); err != nil {

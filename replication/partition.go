@@ -14,8 +14,8 @@ import (
 
 // Partition is one replica that this broker hosts.
 //
-// Lock order: Partition.mu, then gate, leaderMu, then the log's own. waiters.mu, committed.mu and lowWatermark.mu are leaf
-// locks: no other lock is taken while one of them is held.
+// Lock order: Partition.mu, then gate, leaderMu, then the log's own locks. waiters.mu, committed.mu and lowWatermark.mu are
+// leaf locks: no other lock is taken while one of them is held.
 type Partition struct {
 	// Constant after open.
 	protocol.TopicPartition
@@ -395,9 +395,9 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 // Wake wakes every request that is waiting for the partition, so that it checks the partition again.
 func (p *Partition) Wake() { p.waiters.grown(growth{wakeAll, wakeAll, wakeAll}) }
 
-// Acknowledgement is the condition for telling a writer that its records are stored.
+// Acknowledgement describes what must be true before a writer is told that its records are stored. See [Partition.When].
 type Acknowledgement struct {
-	LeaderEpoch int32 // in which the records were appended
+	LeaderEpoch int32 // the leader epoch in which the records were appended
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
@@ -406,8 +406,8 @@ type Acknowledgement struct {
 	GaveUp *atomic.Bool
 }
 
-// When calls done once the acknowledgement can be given, or with an error if the
-// leadership ends first. done may be called before When returns and must not block.
+// When calls the function done once the conditions of the acknowledgement are met, or with an error if the leadership ends
+// first. done may be called before When returns and must not block.
 func (p *Partition) When(a Acknowledgement, done func(error)) {
 	l, err := p.Log()
 	if err != nil {
@@ -423,7 +423,7 @@ func (p *Partition) When(a Acknowledgement, done func(error)) {
 			done(err)
 			return
 		}
-		p.whenSynced(l, a, done) // replicas may have left the ISR since the append, so this is decided only now
+		p.whenSynced(l, a, done) // whether to sync depends on the ISR, which may have shrunk since the append
 	})
 }
 
@@ -462,8 +462,8 @@ func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	return !a.Replicated || l.HighWatermark() >= a.Offset && p.leadsIn(a.LeaderEpoch)
 }
 
-// leadsIn reports whether this broker leads the partition in a leader epoch. Values that were read from the log before
-// the call, like the high watermark, then belong to that epoch.
+// leadsIn reports whether this broker leads the partition in a leader epoch. If it does, values that the caller has just
+// read from the log, such as the high watermark, belong to that epoch.
 func (p *Partition) leadsIn(leaderEpoch int32) bool {
 	role := p.role.Load()
 	return role.Leader == p.brokerID && role.LeaderEpoch == leaderEpoch
@@ -519,8 +519,9 @@ func (p *Partition) setRole(role *Role) error {
 	return nil
 }
 
-// syncAlone starts a sync of the log when this broker becomes the only in-sync replica. With barnabas.durable=auto,
-// unsynced records may have been acknowledged because another replica had them too.
+// syncAlone starts a sync of the log when this broker becomes the only in-sync replica. With barnabas.durable=auto, unsynced
+// records may have been acknowledged because another replica had them too. That replica can no longer be relied on, so the
+// records must reach this broker's disk.
 func (p *Partition) syncAlone(before, now *Role) {
 	if before == nil || len(before.ISR) < 2 || len(now.ISR) != 1 || now.ISR[0] != p.brokerID {
 		return

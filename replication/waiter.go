@@ -101,7 +101,7 @@ func (l *waiterList) remove(p *place) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p.prev == nil && l.first != p {
-		return // removed before
+		return // already removed
 	}
 	if p.prev != nil {
 		p.prev.next = p.next
