@@ -107,7 +107,7 @@ func (s *Store) reassignAsAsked() error {
 			return nil // Store.publish triggers another check when partitions change
 		case len(left) == 0:
 			err = s.deleteAsController(reassignPath)
-		default: // drop the completed ones, or the next controller would redo them and undo later changes
+		default: // drop completed reassignments, or the next controller would redo them and undo later changes
 			err = s.keepEntries(left, stat.Version)
 		}
 		if err != nil {

@@ -76,8 +76,9 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 	})
 }
 
-// withGivenIDs returns the request with the topic ids that the image uses. A replica that was created before its topic got
-// an id still sends the id derived from the name (metadata.IDOfName).
+// withGivenIDs returns the request with the topic ids that the image uses. While a topic has no id, a placeholder derived
+// from its name is used (metadata.IDOfName). A replica that was created during that time still sends the placeholder after
+// the topic has been given a real id.
 func withGivenIDs(image *metadata.Image, in metadata.AlterPartition) metadata.AlterPartition {
 	if !slices.ContainsFunc(in.Partitions, func(c metadata.ISRChange) bool {
 		return metadata.IsIDOfName(c.TopicID) && image.TopicByID(c.TopicID) == nil
@@ -209,7 +210,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	if err := s.tellFailures(ctx, &h); err != nil {
 		return metadata.BrokerHeartbeatResult{}, err
 	}
-	if !s.leads.Load() { // the ZooKeeper session keeps the broker alive
+	if !s.leads.Load() { // no heartbeat is sent: the ZooKeeper session shows that the broker is alive
 		if h.WantShutDown {
 			return s.askShutdown(ctx)
 		}

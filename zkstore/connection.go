@@ -20,7 +20,7 @@ import (
 // it can authenticate before the client library sends anything else.
 type connection struct {
 	net.Conn
-	host      string // as named in zookeeper.connect
+	host      string // the server's host name, as given in zookeeper.connect
 	mechanism sasl.Mechanism
 	lease     *lease
 	refused   chan<- error  // receives the first authentication failure
@@ -199,8 +199,9 @@ var errAuthentication = errors.New("the server refuses the credentials")
 // for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have
 // arrived.
 //
-// Other requests do not extend the lease. If the process is paused, responses to requests from before the pause may be
-// read after new requests have been sent, and would be mistaken for responses to the new requests.
+// Only pings extend the lease, because counting other requests would be unsafe. If the process is paused, responses to
+// requests from before the pause may be read after new requests have been sent, and would be mistaken for responses to the
+// new requests.
 type lease struct {
 	timeout atomic.Int64
 	heard   atomic.Pointer[time.Time] // send time of the newest ping that is known to have arrived
@@ -250,8 +251,9 @@ func (l *lease) isSure() bool {
 	return now.Sub(*heard) < timeout && now.Round(0).Sub(heard.Round(0)) < timeout
 }
 
-// hosts chooses the server to connect to. Unlike the client library's own provider it keeps host names. They are looked
-// up for every connection, and certificates are issued for them.
+// hosts chooses the server to connect to. Unlike the client library's own provider, it keeps the host names instead of
+// resolving them once. So a name is resolved again for every connection, and the server's TLS certificate can be checked
+// against it.
 type hosts struct {
 	mu      sync.Mutex
 	servers []string

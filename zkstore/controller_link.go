@@ -20,7 +20,7 @@ type controllerLink struct {
 	turn chan struct{} // used as a lock: holds one element while a request uses the next three fields
 
 	controller int32
-	epoch      int32 // of the controller
+	epoch      int32 // the controller epoch for which conn was opened
 	conn       Conn
 
 	mu      sync.Mutex

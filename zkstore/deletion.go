@@ -44,7 +44,8 @@ func (s *Store) endDeletions() (err error) {
 	return err
 }
 
-// endDeletion removes the znodes of a deleted topic. While the topic is in s.deletions, readers ignore its znodes.
+// endDeletion removes the znodes of a deleted topic. Until that succeeds, the topic stays in s.deletions, so that the store
+// ignores its remaining znodes when it reads ZooKeeper.
 func (s *Store) endDeletion(name string) error {
 	if err := s.deleteTopic(name); err != nil {
 		return fmt.Errorf("remove the znodes of the deleted topic %s: %w", name, err)
@@ -83,7 +84,7 @@ func (s *Store) finishDeletions() error {
 	if err := s.apply(records); err != nil {
 		return err
 	}
-	return errors.Join(err, s.endDeletions()) // also covers topics whose marker was deleted but the response was lost
+	return errors.Join(err, s.endDeletions()) // also ends deletions whose marker znode was removed but the response lost
 }
 
 // deleteTopic removes a topic's znodes. The znode that marks the topic for deletion is removed last, so that an

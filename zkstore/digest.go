@@ -30,7 +30,7 @@ func (d digest) Authenticate(context.Context, string) (sasl.Session, []byte, err
 type digestSession struct {
 	digest
 	clientNonce string
-	expected    string // the server's proof that it knows the password; "" before its challenge
+	expected    string // the password proof that the server must send; "" before the first challenge
 }
 
 // digestURI is the service name that ZooKeeper servers expect.

@@ -20,7 +20,7 @@ import (
 type director struct {
 	store  *Store
 	broker *metadata.Broker // the receiving broker's registration
-	epoch  int32            // of the controller
+	epoch  int32            // the controller epoch in which this director was started
 	wake   chan struct{}    // holds one token while there may be something to send
 	cancel context.CancelFunc
 	taken  atomic.Int64 // version of the last image that the broker acknowledged
@@ -91,7 +91,7 @@ func (d *director) run(ctx context.Context) {
 		if err == nil {
 			delta := metadata.Diff(sent, image)
 			if sent.Version() == 0 {
-				delta.TopicsDeleted = pending // a broker that has just started has read these topics from ZooKeeper
+				delta.TopicsDeleted = pending // a newly started broker still finds these deleted topics in ZooKeeper
 			}
 			err = d.send(ctx, conn, delta, deletions)
 		}

@@ -3,9 +3,9 @@
 //
 // One broker of a cluster is the controller. If it is this broker, the [Store] makes decisions with metadata/controller,
 // writes the changes as one ZooKeeper transaction that is fenced by the controller epoch, and then publishes the new
-// image. If another broker is the controller, that broker sends this one the state of brokers and partitions, and commands
-// for its replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker writes
-// settings, users, quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
+// metadata image. If another broker is the controller, the controller sends this broker the state of brokers and partitions,
+// and commands for its replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker
+// writes settings, users, quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
 //
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //

@@ -66,14 +66,16 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 		if node.BrokerID != s.opts.NodeID {
 			return s.beginFollowing(node.BrokerID, isNewSession)
 		}
-		// The znode is ours: either the response to the election was lost, or our previous session has expired.
+		// The znode names this broker. If it belongs to the current session, the response to the election was lost. If it
+		// belongs to the previous session, it is stale. In both cases, delete it and run the election again.
 		if stat.EphemeralOwner == s.session.conn.SessionID() || s.isLastSession(stat) {
 			if err := s.resign(); err != nil {
 				return err
 			}
 			continue
 		}
-		// The znode belongs to an earlier process of this broker. It disappears when that process's session expires.
+		// Otherwise the znode belongs to an earlier process of this broker. It disappears when that process's session
+		// expires.
 		select {
 		case <-patience.Done():
 			return errors.New("an earlier process of this broker is still the controller in ZooKeeper")

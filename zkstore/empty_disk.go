@@ -11,10 +11,10 @@ import (
 )
 
 // EmptyDiskError says that a broker with [Options.EmptyDisk] would be elected leader of a partition whose records other
-// brokers have. These would then drop the records.
+// brokers have. Those brokers would then truncate their logs to match the empty one, and the records would be lost.
 type EmptyDiskError struct {
 	ClusterID     string
-	Partition     protocol.TopicPartition // the first of them
+	Partition     protocol.TopicPartition // the first such partition that was found
 	Replicas, ISR []int32
 }
 
@@ -24,8 +24,9 @@ func (e *EmptyDiskError) Error() string {
 }
 
 // awaitLeavingISRs waits until a broker with an empty disk is in no ISR of a replicated partition. ZooKeeper does not know
-// which disk a replica is on, so only the broker can find out that it must not be elected. Brokers that were killed stay
-// registered for a session timeout, so it does not trust the registrations of others before that has passed.
+// which disk a replica is on, so only the broker can find out that it must not be elected. A broker that was killed stays
+// registered until its session expires, so another registered ISR member may in fact be dead. The check is therefore
+// repeated for up to two session timeouts.
 func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
 	for deadline := time.Now().Add(2 * s.opts.SessionTimeout); ; {
 		inISR, err := s.checkISRs(clusterID)
@@ -62,12 +63,12 @@ func (s *Store) checkISRs(clusterID string) (inISR bool, err error) {
 	topic := ""
 	for _, record := range records {
 		switch record := record.(type) {
-		case *metadata.TopicRecord: // its partitions follow
+		case *metadata.TopicRecord: // the next record holds this topic's partitions
 			topic = record.Name
 		case *metadata.PartitionsRecord:
 			for i, p := range record.Partitions {
 				if p.PartitionEpoch < 0 || len(p.Replicas) == 1 || !p.InISR(s.opts.NodeID) {
-					continue // it has never been online, or there is no other copy to protect
+					continue // never online, no other copy to protect, or this broker is not in the ISR
 				}
 				if inISR = true; !slices.ContainsFunc(p.ISR, isRegistered) {
 					return true, &EmptyDiskError{clusterID, protocol.TopicPartition{Topic: topic, Partition: int32(i)}, p.Replicas, p.ISR}

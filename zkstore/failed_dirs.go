@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// failedDirsPath is where a broker reports to the controller that a data directory or a single log has failed. The
-// controller then resends LeaderAndIsr, and the broker's response lists the replicas that it cannot serve.
+// failedDirsPath is the znode under which a broker reports to the controller that a data directory or a single log has
+// failed. The controller then resends LeaderAndIsr, and the broker's response lists the replicas that it cannot serve.
 const failedDirsPath = "/log_dir_event_notification"
 
 type failedDirNode struct {

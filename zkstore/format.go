@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// These types mirror the JSON content of the znodes, as Apache Kafka 3.9 writes it. Older versions lack some fields, and
-// can be read too.
+// These types mirror the JSON content of the znodes, as Apache Kafka 3.9 writes it. Znodes written by older versions lack
+// some fields, but can be read with the same types.
 type (
 	clusterIDNode struct {
 		Version string `json:"version"`

@@ -14,12 +14,13 @@ import (
 
 // Metadata is the content of ZooKeeper for one cluster, as read by a program that is not part of the cluster.
 type Metadata struct {
-	Image      *metadata.Image // without brokers
+	Image      *metadata.Image // the cluster's metadata, except for the brokers
 	Brokers    []RegisteredBroker
 	Controller int32 // -1 if there is none
 	// ControllerEpoch is the epoch of the most recent controller.
 	ControllerEpoch int32
-	// Unfinished lists what only brokers can complete: deletions, partitions that were never online, and the like.
+	// Unfinished describes pending work that only running brokers can complete: topic deletions, partitions that were never
+	// online, and the like.
 	Unfinished []string
 }
 

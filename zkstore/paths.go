@@ -55,7 +55,7 @@ func entityName(n metadata.QuotaName, sanitized bool) string {
 	return n.Name
 }
 
-// quotaPath is the znode below /config that has the quotas of an entity.
+// quotaPath returns the path, relative to /config, of the znode that holds the quotas of an entity.
 func quotaPath(e metadata.QuotaEntity) string {
 	switch {
 	case e.IP.Set:
@@ -97,8 +97,8 @@ func quotaEntityOf(path string) (e metadata.QuotaEntity, ok bool) {
 	return e, true
 }
 
-// configPathOf is the znode below /config that has the settings of a topic or broker; ok is
-// false for kinds that ZooKeeper does not keep.
+// configPathOf returns the path, relative to /config, of the znode that holds the settings of a topic or broker. The result
+// ok is false for other resource types, whose settings are not stored in ZooKeeper.
 func configPathOf(r metadata.ConfigResource) (path string, ok bool) {
 	switch r.Type {
 	case metadata.TopicResource:

@@ -22,16 +22,16 @@ type reader struct {
 	session   *session
 	image     *metadata.Image
 	isDeleted func(topic string) bool // reports whether a topic is being deleted
-	// giveID assigns an id to a topic without one. The tools of Kafka 2.7 and older create such topics. It is nil except
-	// on the controller.
+	// giveID assigns an id to a topic without one, such as a topic created by the tools of Kafka 2.7 and older. The function
+	// is nil unless this broker is the controller.
 	giveID func(path string, node *topicNode, version int32, known *metadata.Topic) (protocol.UUID, error)
-	// prepare creates a topic's "partitions" znode, which must exist before its first leaders are elected. It is nil
-	// except on the controller.
+	// prepare creates a topic's "partitions" znode, which must exist before the topic's first leaders are elected. The
+	// function is nil unless this broker is the controller.
 	prepare func(path string) error
-	// unclear is called for each topic whose znodes cannot be parsed or prepared. The image keeps such a topic unchanged. If
-	// the function is nil, reading the topic fails instead.
+	// The function unclear is called for each topic whose znodes cannot be parsed or prepared. The image keeps such a topic
+	// unchanged. If the function is nil, reading the topic fails instead.
 	unclear func(error)
-	// readable decodes the passwords among the settings of a broker.
+	// The function readable decrypts the passwords among the settings of a broker.
 	readable func(path string, config map[string]string) map[string]string
 }
 
@@ -218,7 +218,8 @@ func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
 		records = append(records, &metadata.RemoveTopicRecord{ID: known.ID})
 	}
 	records = append(records, &metadata.TopicRecord{Name: name, ID: id}, &metadata.PartitionsRecord{TopicID: id, Partitions: partitions})
-	// Removing the topic also removes its settings, so compare them with an empty image to get all of them back.
+	// Removing the topic also removes its settings, so read the settings against an empty image, which yields a record for
+	// every one of them.
 	r = &reader{session: r.session, image: metadata.EmptyImage(), isDeleted: r.isDeleted, readable: r.readable}
 	config, err := r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	return append(records, config...), err

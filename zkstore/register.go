@@ -75,7 +75,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 }
 
 // createBroker writes the znode of a broker and returns the id of the creating transaction, which is the broker's epoch. If
-// an earlier process left a znode, it may have to wait until that process's session expires.
+// an earlier process left a znode, createBroker may have to wait until that process's session expires.
 func (s *Store) createBroker(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
 	node := encode(brokerNodeOf(r, time.Now().UnixMilli()))

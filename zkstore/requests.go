@@ -214,8 +214,8 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	return resp
 }
 
-// follower executes the controller's commands and returns an error code for each. If the first argument is an error, the
-// whole request was refused: no command is executed, and each gets that code.
+// follower executes the controller's commands for this broker's replicas, and returns an error code for each. If the first
+// argument is an error, the whole request was refused: no command is executed, and each gets that code.
 func (s *Store) follower(refused protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
 	codes := make([]protocol.ErrorCode, len(commands))
 	var kept []metadata.ReplicaCommand

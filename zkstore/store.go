@@ -28,7 +28,7 @@ type Options struct {
 	Connect        string             // zookeeper.connect
 	SessionTimeout time.Duration      // zookeeper.session.timeout.ms; 18 s
 	ConnectTimeout time.Duration      // zookeeper.connection.timeout.ms; SessionTimeout
-	TLS            func() *tls.Config // for a new connection to ZooKeeper; nil without TLS
+	TLS            func() *tls.Config // returns the TLS config for each new connection; nil means no TLS
 	SASL           sasl.Mechanism     // for logging in to ZooKeeper; nil means no login
 	SetACL         bool               // zookeeper.set.acl: only clients with this broker's credentials may write
 	// SessionFile is the file in which the session id is saved for the next process that uses the same data directories. The
@@ -69,19 +69,19 @@ type Store struct {
 	closeOnce sync.Once
 	wg        sync.WaitGroup
 
-	// leads is true while this broker is the controller. Written with mu held.
+	// The flag leads is true while this broker is the controller. Written with mu held.
 	leads atomic.Bool
-	// current holds the same value as the session field, for goroutines that must not wait for mu.
+	// The field current holds the same value as the session field, for goroutines that must not wait for mu.
 	current atomic.Pointer[session]
-	// replaced is true while other brokers may have taken over this broker's partitions: from the end of a session until
-	// the controller has sent this broker's current leaderships.
+	// The flag replaced is true while other brokers may have taken over this broker's partitions: from the end of a session
+	// until the controller has sent this broker's current leaderships.
 	replaced atomic.Bool
 	// toldDirs, toldReplicas and toldRecoveries record what has been reported to the controller: the number of failed
 	// directories, the replicas that failed individually, and the number of replicas that returned to service.
 	toldDirs       atomic.Int32
 	toldReplicas   atomic.Pointer[[]protocol.TopicPartition]
 	toldRecoveries atomic.Int64
-	// balancing fires when leaders are to be balanced.
+	// The timer balancing fires when leaders are to be balanced.
 	balancing *time.Timer
 
 	// mu serializes changes, from the decision to the publication of the new image. It is held during requests to ZooKeeper.
@@ -90,9 +90,9 @@ type Store struct {
 	closed       bool
 	session      *session
 	controller   *controller.Controller
-	epochVersion int32 // of the znode /controller_epoch: every write checks it
+	epochVersion int32 // version of the znode /controller_epoch; the controller's writes check it
 	registration *metadata.BrokerRegistration
-	brokerEpoch  int64 // of this broker's registration
+	brokerEpoch  int64 // epoch of this broker's registration
 	lastSession  int64 // the id of the session before this one, 0 if none is known
 	registered   int64 // the highest broker epoch seen so far
 	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
@@ -103,10 +103,11 @@ type Store struct {
 	progress chan struct{}
 	// inOrder is true once this controller has completed what the previous one left unfinished.
 	inOrder   bool
-	deletions map[string]*deletion // of topics, by name
-	// reassigning is the Mzxid of the znode with a tool's reassignment request, or 0 if there is none.
+	deletions map[string]*deletion // topic deletions in progress, by topic name
+	// The field reassigning identifies the last reassignment request of an admin tool that this controller has started. It
+	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassigning int64
-	lastChange  map[string]int // number of the last notification that was handled, by its directory
+	lastChange  map[string]int // sequence number of the last handled change notification, by parent znode
 }
 
 // errNotController says that another controller has taken over.
@@ -157,7 +158,7 @@ func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.closing)
 		session := s.current.Load()
-		session.close() // before mu is locked, because the goroutine that holds it may wait for ZooKeeper
+		session.close() // before locking mu, because the holder of mu may be blocked on ZooKeeper
 		s.mu.Lock()
 		s.closed = true
 		for _, d := range s.directors {
@@ -247,8 +248,8 @@ func (s *Store) reader() *reader {
 	if s.leads.Load() {
 		s.takeCare(r)
 	}
-	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the
-	// topic's logs belong to no topic, and set them aside.
+	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the topic's
+	// logs belong to no topic, and rename them as stray logs.
 	if s.registration != nil {
 		r.unclear = func(err error) { s.logger.Error("A topic is ignored until its znodes are repaired", "err", err) }
 	}
@@ -343,7 +344,7 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 	if s.leads.Load() {
 		for i := range commands {
 			if c := &commands[i]; c.TopicDeleted && s.deletions[c.Topic] == nil {
-				c.Delete = false // its znode is gone, but no client asked to delete the topic
+				c.Delete = false // keep the log: the znode is gone, but no deletion was requested
 			}
 		}
 	} else {

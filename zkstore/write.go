@@ -35,15 +35,15 @@ func (t *transaction) set(path string, data []byte, version int32) {
 	t.operations = append(t.operations, &zk.SetDataRequest{Path: path, Data: data, Version: version})
 }
 
-// staleError means that a znode has changed since the image was built. Its records bring the image up to date.
+// staleError means that a znode has changed since the image was built. The error carries the records that bring the image up
+// to date.
 type staleError struct{ records []metadata.Record }
 
 func (e *staleError) Error() string { return "ZooKeeper was changed concurrently" }
 
 // put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
-// the znode. It first rereads the znode, using the function passed as the last argument. If the znode differs from the
-// image, the decision was based on stale data, and the transaction fails with a staleError so that the decision is made
-// again.
+// the znode. Before writing, put rereads the znode by calling the function read. If the znode differs from the image, the
+// decision was based on stale data, and the transaction fails with a staleError so that the decision is made again.
 func (t *transaction) put(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
 	_, stat, err := t.store.session.get(path)
 	if err == nil {
@@ -131,7 +131,7 @@ func (t *transaction) topic(image *metadata.Image, topic *metadata.Topic) {
 	switch _, stat, err := t.store.session.get(path); {
 	case err != nil:
 		t.err = errors.Join(t.err, err)
-	case stat != nil: // left behind by an earlier topic
+	case stat != nil: // left behind by an earlier topic with the same name
 		t.set(path, data, stat.Version)
 	default:
 		t.create(path, data)
