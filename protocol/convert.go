@@ -12,8 +12,8 @@ import (
 )
 
 // nextBatch parses the header of the batch or message at the start of b and returns the bytes after it. The error is
-// io.EOF if b does not hold a whole one. It checks magic and sizes in the same order as Apache Kafka: if there are too
-// few bytes to check, that is the end and not an error.
+// io.EOF if b does not hold a whole one. It checks magic and sizes in the same order as Apache Kafka. If b ends before
+// a field that it checks, it returns io.EOF, not an error about that field.
 func nextBatch(b []byte) (h RecordBatch, rest []byte, err error) {
 	if len(b) < BatchLogOverhead {
 		return h, nil, io.EOF

@@ -84,7 +84,7 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 
 // removeGone removes offsets whose topics are gone. Until the tombstones are written, the offsets are marked with topicGone.
 func (c *core) removeGone(g *group, partitions []partitionKey) {
-	newest := c.position // offsets at later positions belong to a new topic with the same name
+	newest := c.position // commits that are written after this point are for a new topic with the same name
 	mark := func() {
 		for _, p := range partitions {
 			if o, ok := g.offsets[p]; ok && o.position <= newest {
@@ -96,14 +96,16 @@ func (c *core) removeGone(g *group, partitions []partitionKey) {
 	mark()
 	c.removeOffsets(g, partitions, func(_ *core, code protocol.ErrorCode) {
 		if !standsInLog(code) {
-			mark() // also mark offsets whose commit was in flight
+			// The tombstones were not written. Mark again, because commits that were in flight during the first
+			// mark() may have been applied since.
+			mark()
 		}
 	})
 }
 
 // removeOrphans removes what topicsDeleted has left behind: committed offsets of deleted topics, and the entries of such
 // topics in share groups. They are left behind if their removal failed, or if the group had no coordinator when the topic
-// was deleted. Without [Config.TopicIDs], removeOrphans finds only those whose removal failed.
+// was deleted. If [Config.TopicIDs] is false, removeOrphans finds only the offsets whose removal failed.
 //
 // This broker's metadata may lag, so a group that has just been loaded can have offsets for a new topic that the broker
 // does not know yet. So a topic counts as deleted only when two runs in a row have not found it; core.missing has the

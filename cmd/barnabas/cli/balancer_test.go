@@ -179,7 +179,7 @@ func TestLoadIsWhatWasWrittenInTheLastHour(t *testing.T) {
 	}
 	write(0, 0, 1)
 	write(1, 0, 3)
-	o.expect("the busiest broker is the preferred leader of 75 % of it", o.run(0, "cluster", "balance"))
+	o.expect("largest share on one preferred leader: 75 % now", o.run(0, "cluster", "balance"))
 }
 
 func TestRateLimitsReassignments(t *testing.T) {

@@ -77,7 +77,7 @@ type loadBalancer struct {
 	// from one broker to another, and give hands it over.
 	mayGive func(i int, from, to int32) bool
 	give    func(i int, from, to int32)
-	// count returns how many partitions of the same topic as partition i the broker id has.
+	// count returns the number of partitions that the given broker has in partition i's topic.
 	count func(i int, id int32) int
 	// allows reports whether the two brokers may swap partitions i and j. If it is nil, every swap is allowed.
 	allows func(i, j int, from, to int32) bool
@@ -214,6 +214,6 @@ func describeLoad(before, after map[int32]int64) string {
 		return ""
 	}
 	percent := func(load map[int32]int64) float64 { return 100 * float64(largest(load)) / float64(total) }
-	return fmt.Sprintf("load: about %s written in the last hour; the busiest broker is the preferred leader of %.0f %% of it, and of %.0f %% with this plan",
+	return fmt.Sprintf("load: about %s written in the last hour; largest share on one preferred leader: %.0f %% now, %.0f %% with this plan",
 		size(total), percent(before), percent(after))
 }
