@@ -121,7 +121,7 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 	}
 	header, ok = strings.CutPrefix(header, "n,")
 	if !ok {
-		return fail("it does not begin with n, for no channel binding")
+		return fail(`it must begin with "n," (channel binding is not supported)`)
 	}
 	if header, ok = strings.CutSuffix(header, ","); !ok {
 		return fail("the header is not terminated")

@@ -318,7 +318,7 @@ func parseScramFirst(token []byte) (scramFirst, error) {
 	}
 	rest, ok := strings.CutPrefix(string(token), "n,")
 	if !ok {
-		return fail("it does not begin with n, for no channel binding")
+		return fail(`it must begin with "n," (channel binding is not supported)`)
 	}
 	authzid, bare, ok := strings.Cut(rest, ",")
 	if !ok {

@@ -233,7 +233,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		b.directed.Direct(b.followController)
 	}
 	if err := b.Config().CheckProfile(); err != nil {
-		return nil, fmt.Errorf("a setting that is stored in the metadata: %w (it can be deleted from a broker with security.profile=default)", err)
+		return nil, fmt.Errorf("a dynamic setting violates security.profile: %w; start a broker with security.profile=default and delete the setting", err)
 	}
 	// Wait for the coordinators to load, except with ZooKeeper (b.directed is set). There, waiting could deadlock: this
 	// broker may already lead a coordinator's partition, the coordinator finishes loading only when that partition is

@@ -124,7 +124,7 @@ func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *sec
 	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: loginsOf(b.listeners, (*security.Listener).Bearer),
 		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
 	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
-		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM, or for programs OAUTHBEARER")
+		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
 	}
 	return httpapi.Listen(ctx, o)
 }

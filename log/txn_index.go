@@ -325,7 +325,7 @@ func (x *TransactionIndex) SanityCheck(baseOffset int64) error {
 	last := baseOffset - 1
 	err := x.each(func(t AbortedTxn) bool {
 		if t.LastOffset <= last || t.FirstOffset < 0 || t.FirstOffset >= t.LastOffset || t.ProducerID < 0 {
-			corrupt = fmt.Errorf("%w: %s: there is no transaction %+v after offset %d, in a segment from %d on", ErrCorruptTxnIndex, x.path, t, last, baseOffset)
+			corrupt = fmt.Errorf("%w: %s: invalid entry %+v after offset %d, in the segment with base offset %d", ErrCorruptTxnIndex, x.path, t, last, baseOffset)
 		}
 		last = t.LastOffset
 		return corrupt == nil

@@ -228,7 +228,7 @@ func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bo
 	default:
 		// The controller has a newer partition state, which will arrive as a command. Until then the high watermark waits
 		// for the members of both the old and the proposed ISR, because the change may have been applied.
-		logger.Info("the controller has a different state of the partition", "err", r.Err)
+		logger.Info("the controller rejected a change of in-sync replicas; waiting for its newer partition state", "err", r.Err)
 	}
 	return true
 }

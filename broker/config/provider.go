@@ -82,7 +82,7 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 		return nil, &Problem{Setting: c.static["config.providers"], Reason: "provider " + alias + " has no " + key}
 	}
 	if allowed, ok := c.jvm[providerProperty]; ok && !slices.Contains(SplitCSV(allowed), s.Value) {
-		return nil, &Problem{Setting: s, Reason: "is not in the JVM property " + providerProperty, Allowed: allowed}
+		return nil, &Problem{Setting: s, Reason: "is not among the provider classes allowed by the JVM property " + providerProperty, Allowed: allowed}
 	}
 	param := func(name string) string { return c.static["config.providers."+alias+".param."+name].Value }
 	paths := SplitCSV(param("allowed.paths"))
@@ -183,7 +183,7 @@ func directoryValues(o Options, allowed []string) provider {
 func envValues(o Options, allowed *regexp.Regexp) provider {
 	return func(path, key string) (string, error) {
 		if path != "" {
-			return "", fmt.Errorf("the variable of an environment provider has no path: %s", path)
+			return "", fmt.Errorf("a variable of an environment provider must not have a path, but this one has: %s", path)
 		}
 		v, ok := lookupEnv(o.Environ, key)
 		if !ok || !allowed.MatchString(key) {

@@ -153,7 +153,7 @@ func (l *loader) checkLimits() {
 		l.failKey("offsets.topic.compression.codec", "unknown codec: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")
 	}
 	if lifetime, threads := c.long("log.cleaner.dedupe.buffer.size"), c.long("log.cleaner.threads"); threads > 0 && lifetime/threads <= 1<<20 {
-		l.failKey("log.cleaner.dedupe.buffer.size", "must be at least 1 MiB per cleaner thread")
+		l.failKey("log.cleaner.dedupe.buffer.size", "must be more than 1 MiB per cleaner thread")
 	}
 	if lag := c.long("log.cleaner.min.compaction.lag.ms"); lag > c.long("log.cleaner.max.compaction.lag.ms") {
 		l.failKey("log.cleaner.min.compaction.lag.ms", "must not be above log.cleaner.max.compaction.lag.ms")

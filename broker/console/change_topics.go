@@ -31,7 +31,7 @@ func (v *visit) addPartitions() error {
 	}
 	count := v.value("partitions")
 	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
-	c.Fields = []field{{Name: "partitions", Label: "Partitions in all", Value: count, Kind: "text", Required: true}}
+	c.Fields = []field{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
 	c.Command = commandFor("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {
 		n, err := strconv.ParseInt(count, 10, 32)

@@ -118,7 +118,7 @@ func (v *visit) findPartitionTroubles(o *overviewPage) error {
 			"Start the brokers that have the replicas.", "barnabas topic describe --unavailable", "/topics?only=trouble"})
 	}
 	if a.Census.Behind.Count > 0 {
-		o.Troubles = append(o.Troubles, trouble{false, tallyText(a.Census.Behind, "cannot afford to lose another replica: some are not in sync"),
+		o.Troubles = append(o.Troubles, trouble{false, tallyText(a.Census.Behind, "may be at risk: under-replicated (some replicas are not in sync)"),
 			"This resolves itself once all brokers are running and their disks have free space.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
 	}
 	return nil

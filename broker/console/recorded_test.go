@@ -253,7 +253,7 @@ func TestTopicsAreCountedAndSearched(t *testing.T) {
 	p.until("/topics?only=trouble", "No topic matches")
 
 	brokers[2].Stop()
-	p.until("/", "cannot be read or written", "Partition safe-0 cannot afford")
+	p.until("/", "cannot be read or written", "Partition safe-0 may be at risk")
 	p.until("/topics?only=trouble", "1 without a leader", "1 not in sync")
 	p.get("/brokers")
 	p.wants("the brokers", 200, "away")

@@ -86,7 +86,7 @@ func (n *Node) registerAgain(ctx context.Context) {
 	}
 	epoch, err := n.Metadata.RegisterBroker(ctx, n.registration())
 	if err != nil {
-		n.Logger.Warn("this broker cannot register again", "err", err)
+		n.Logger.Warn("a late registration from an earlier process of this broker replaced the current one, and the attempt to restore it failed", "err", err)
 		return
 	}
 	n.epoch.Store(epoch)

@@ -78,7 +78,7 @@ func (c *call) candidate() (s candidate, err error) {
 		return s, errorf(codeSchemaTooLarge, "The schema would be stored with %d bytes, more than %d", len(s.text), document.MaxTextBytes)
 	}
 	if s.form == "" { // all unparsable schemas have the empty digest, so this one would equal them
-		return s, errorf(codeInvalidSchema, "The schema cannot be compared with others")
+		return s, errorf(codeInvalidSchema, "Invalid schema: its canonical form, which is needed to compare it with other schemas, could not be computed")
 	}
 	return s, nil
 }

@@ -135,7 +135,7 @@ func (s *Server) sweepArrivals(now int64) {
 	s.mu.Unlock()
 	for _, c := range inTheWay {
 		s.Metrics.SlowRequests.Add(1)
-		c.logger().Info("closing a connection: other requests wait for the memory of its slow request, and the memory for slow requests is used up")
+		c.logger().Info("closing a connection: its request is arriving slowly and holds memory that other requests need, and the memory for slow requests is used up")
 		c.close()
 	}
 }

@@ -72,7 +72,7 @@ func (r *Request) decode() (err error) {
 	if work := memory + elementMemory*int64(estimate.Elements); work > max(memoryLimit, minRequestMemory) {
 		return fmt.Errorf("answering %d elements would take about %d MiB", estimate.Elements, work>>20)
 	} else if work > max(maxWork, maxWork>>20*int64(len(r.Body))) {
-		return fmt.Errorf("%d elements in %d bytes are too many", estimate.Elements, len(r.Body))
+		return fmt.Errorf("the request has too many elements for its size: %d elements in %d bytes", estimate.Elements, len(r.Body))
 	} else if memory > FreeMemory {
 		memory = work
 		r.Conn.awaitRoom() // a client that does not read its answers must not hold memory while it waits

@@ -105,7 +105,7 @@ func (b *builder) clearEligible(r *kraftlog.ClearEligible) error {
 // finish returns the next image, and what differs from the one before.
 func (b *builder) finish(version int64) (*metadata.Image, *metadata.Delta, error) {
 	for id, partitions := range b.early {
-		return nil, nil, fmt.Errorf("%w: topic %s lacks a partition below %d others", metadata.ErrRecordDoesNotFit, id, len(partitions))
+		return nil, nil, fmt.Errorf("%w: topic %s has a gap in its partition numbers, with %d partitions after the gap", metadata.ErrRecordDoesNotFit, id, len(partitions))
 	}
 	image, delta := b.draft.Finish(version)
 	return image, delta, nil

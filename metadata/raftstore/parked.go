@@ -56,7 +56,7 @@ func (p *parking) take(ctx context.Context, name string) (net.Conn, error) {
 			p.mu.Unlock()
 			select {
 			case <-ctx.Done():
-				return nil, errors.New("node " + name + " has no connection here")
+				return nil, errors.New("node " + name + " has not opened a connection that this node can use")
 			case <-time.After(parkPoll):
 			}
 			continue

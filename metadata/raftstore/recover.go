@@ -112,7 +112,7 @@ func (s *Stopped) read() error {
 		}
 	}
 	if s.NodeID < 0 {
-		return errors.New("it does not say which node it belongs to")
+		return errors.New("cannot determine which node the directory belongs to: the stored metadata does not list it as a member of the quorum")
 	}
 	return nil
 }

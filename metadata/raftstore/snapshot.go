@@ -102,7 +102,7 @@ func (s *snapshot) write(out io.Writer) error {
 
 func writeSection(out io.Writer, kind byte, payload []byte) error {
 	if len(payload) > maxSectionBytes {
-		return fmt.Errorf("metadata snapshot: a section of %d bytes could not be read", len(payload))
+		return fmt.Errorf("metadata snapshot: cannot write a section of %d bytes: it exceeds the size limit", len(payload))
 	}
 	var head [9]byte
 	head[0] = kind

@@ -409,7 +409,7 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 	servers := s.servers()
 	if len(servers) == 0 {
 		if s.links == nil {
-			return errors.New("it has neither a log nor a snapshot that says which node it belongs to")
+			return errors.New("cannot determine which node the directory belongs to: it has no log or snapshot that lists the members of the quorum")
 		}
 		return nil // this node is waiting to join
 	}

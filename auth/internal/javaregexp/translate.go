@@ -6,7 +6,7 @@ import (
 )
 
 // notFolded is the error message for a pattern in which (?i) may affect non-ASCII characters.
-const notFolded = `(?i), which in Java is for ASCII, is not supported beside \x, \p and letters beyond ASCII in [ ] or \Q \E`
+const notFolded = `(?i) is not supported together with \x, \p, or non-ASCII letters in [ ] or \Q \E, because Java ignores case only for ASCII`
 
 // translate returns the pattern for RE2, and whether (?i) is in it. If the pattern has a part that
 // RE2 accepts but reads differently from Java, it returns that part in refused.

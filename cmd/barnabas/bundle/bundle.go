@@ -66,7 +66,7 @@ func Run(args []string, program string, stdout, stderr io.Writer) int {
 	defer stop()
 	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
 	if err != nil { // doctor.txt reports these errors in full
-		fmt.Fprintln(stderr, "barnabas debug: the configuration has errors, so the node itself is not asked:", err)
+		fmt.Fprintln(stderr, "barnabas debug: the configuration has errors, so the parts that depend on it are left out:", err)
 		c = nil
 	}
 	if output == "" {
@@ -84,7 +84,7 @@ func Run(args []string, program string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	for _, m := range missing {
-		fmt.Fprintln(stderr, "barnabas debug: without", m)
+		fmt.Fprintln(stderr, "barnabas debug: could not collect", m)
 	}
 	fmt.Fprintf(stdout, "%s has no passwords and no records. Look at it before you send it: it names topics, groups, users and addresses.\n", output)
 	return 0

@@ -33,7 +33,7 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 		},
 		run: func(e *env, args []string) error {
 			if latest == (len(args) > 0) {
-				return badUsage("it needs either --latest or features with their levels, such as share.version=2")
+				return badUsage("this command needs either --latest or features with their levels, such as share.version=2")
 			}
 			wanted, err := parseFeatures(args)
 			if err != nil {

@@ -40,7 +40,7 @@ func clusterMoveLogsCommand() *command {
 			case err != nil:
 				return err
 			case from == "" || to == "" || from == to:
-				return badUsage("it needs --from and --to, two directories")
+				return badUsage("this command needs --from and --to, two directories")
 			case wait > 0 && !execute:
 				return badUsage("--wait requires --execute")
 			}

@@ -56,13 +56,13 @@ type reassignOptions struct {
 func (o *reassignOptions) check(topics []string) error {
 	switch {
 	case bools(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
-		return badUsage("it needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
+		return badUsage("this command needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
 	case o.file != "" && (len(topics) > 0 || o.allTopics):
 		return badUsage("--from-file already names the partitions: leave out the topics")
 	case len(topics) > 0 && o.allTopics:
 		return badUsage("--all-topics and the name of a topic exclude each other")
 	case len(topics) == 0 && !o.allTopics && o.file == "" && !o.cancel:
-		return badUsage("it needs a topic, or --all-topics")
+		return badUsage("this command needs a topic, or --all-topics")
 	case o.assignment != "" && len(topics) != 1:
 		return badUsage("--assignment is for the partitions of one topic")
 	case o.replicas < 0:

@@ -121,7 +121,7 @@ func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 var errRuns = errors.New("it is running")
 
 func (p *removePlan) writeTo(w io.Writer) error {
-	broker, vote := "broker %d would be unregistered\n", "node %d would leave the metadata quorum, unless its controller runs: %s left, of which %d must be running\n"
+	broker, vote := "broker %d would be unregistered\n", "node %d would leave the metadata quorum (unless its controller is still running): %s left, of which %d must be running\n"
 	if p.Done {
 		broker, vote = "broker %d is unregistered\n", "node %d leaves the metadata quorum: %s left, of which %d must be running\n"
 	}

@@ -174,7 +174,7 @@ func (e *env) nodeOr(args []string) (int32, error) {
 		return 0, err
 	}
 	if e.conf.Dial == nil {
-		return 0, badUsage("it needs the id of a broker")
+		return 0, badUsage("this command needs the id of a broker")
 	}
 	return e.nodeID, nil
 }

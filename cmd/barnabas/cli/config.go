@@ -28,7 +28,7 @@ selects the settings that all brokers share.`
 // configResource reads TYPE [NAME] from the front of args.
 func configResource(args []string) (kind kmsg.ConfigResourceType, name string, rest []string, err error) {
 	if len(args) == 0 {
-		return 0, "", nil, badUsage("it needs TYPE [NAME]")
+		return 0, "", nil, badUsage("this command needs TYPE [NAME]")
 	}
 	switch args[0] {
 	case "topic", "topics":
@@ -47,7 +47,7 @@ func configResource(args []string) (kind kmsg.ConfigResourceType, name string, r
 		return 0, "", nil, badUsage("%q is not one of %s", args[0], strings.ReplaceAll(configTypes, "|", ", "))
 	}
 	if len(args) < 2 || args[1] == "" {
-		return 0, "", nil, badUsage("it needs the name of the %s", args[0])
+		return 0, "", nil, badUsage("this command needs the name of the %s", args[0])
 	}
 	return kind, args[1], args[2:], nil
 }
@@ -305,7 +305,7 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 				return err
 			}
 			if len(changes) == 0 {
-				return badUsage("it needs KEY=VALUE")
+				return badUsage("this command needs KEY=VALUE")
 			}
 			for i := range changes {
 				changes[i].op = op
@@ -333,7 +333,7 @@ func configDeleteCommand() *command {
 				return err
 			}
 			if len(changes) == 0 {
-				return badUsage("it needs KEY")
+				return badUsage("this command needs KEY")
 			}
 			return e.changeConfigs(kind, resource, changes, validateOnly)
 		},

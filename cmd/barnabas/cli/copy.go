@@ -187,7 +187,7 @@ func (c *copying) mayWrite(ctx context.Context, there kadm.TopicDetail, partitio
 	}
 	what := "cannot " + command + " " + there.Topic
 	if len(there.Partitions) != partitions {
-		return &failure{what: what, why: fmt.Sprintf("it has %s, and %d in the target cluster", count(partitions, "partition"), len(there.Partitions))}
+		return &failure{what: what, why: fmt.Sprintf("the source has %s, but the topic in the target cluster has %d", count(partitions, "partition"), len(there.Partitions))}
 	}
 	ends, err := c.target.offsetsAt(ctx, "latest", []string{there.Topic})
 	if err != nil {

@@ -130,7 +130,7 @@ func groupDeleteOffsetsCommand() *command {
 		},
 		run: func(e *env, args []string) error {
 			if len(topics) == 0 {
-				return badUsage("it needs --topic")
+				return badUsage("this command needs --topic")
 			}
 			return e.asking(func(ctx context.Context, a *admin) error {
 				set, err := a.partitionsOf(ctx, topics)

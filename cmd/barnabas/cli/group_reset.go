@@ -71,13 +71,13 @@ func groupResetCommand() *command {
 		},
 		run: func(e *env, args []string) error {
 			if o.ways() != 1 {
-				return badUsage("it needs one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
+				return badUsage("this command needs one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
 			}
 			if o.execute && o.dryRun {
 				return badUsage("--execute and --dry-run exclude each other")
 			}
 			if o.file == "" && bools(len(o.topics) > 0, o.allTopics) != 1 {
-				return badUsage("it needs either --topic or --all-topics")
+				return badUsage("this command needs either --topic or --all-topics")
 			}
 			if err := o.setTime(time.Now()); err != nil {
 				return badUsage("%v", err)

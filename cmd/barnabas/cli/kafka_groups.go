@@ -82,7 +82,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 		return err
 	}
 	if !o.list && len(o.groups) == 0 && !o.allGroups {
-		return &usageError{message: "it needs --group or --all-groups"}
+		return &usageError{message: "this command needs --group or --all-groups"}
 	}
 	return e.asking(func(ctx context.Context, a *admin) error {
 		listed, errs := a.listGroups(ctx, nil, nil)

@@ -200,8 +200,8 @@ func TestMoveReplicas(t *testing.T) {
 		text string
 		args []string
 	}{
-		{2, "it needs a topic, or --all-topics", []string{"-r", "2"}},
-		{2, "it needs --replicas", []string{"orders"}},
+		{2, "this command needs a topic, or --all-topics", []string{"-r", "2"}},
+		{2, "this command needs --replicas", []string{"orders"}},
 		{1, "orders-0 cannot have 4 replicas: each needs its own broker, and only 3 brokers can be used", []string{"orders", "-r", "4"}},
 		{1, "there is no broker 9", []string{"orders", "--brokers", "9"}},
 		{1, "topic orders has no partition 7", []string{"orders:7", "-r", "1"}},

@@ -268,7 +268,7 @@ func (r *restoring) restoreTopic(ctx context.Context, t *savedTopic) error {
 		_, err = r.commit(t.Name, groups)
 	}
 	if err != nil {
-		return errors.Join(err, &failure{what: t.Name + " is not restored completely", do: "Delete it, and restore it and the topics after it by their names."})
+		return errors.Join(err, &failure{what: t.Name + " is not restored completely", do: "Delete this topic. Then run the restore again, naming this topic and the topics that have not been restored yet."})
 	}
 	return nil
 }

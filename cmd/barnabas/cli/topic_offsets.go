@@ -200,7 +200,7 @@ func topicDeleteRecordsCommand() *command {
 		},
 		run: func(e *env, names []string) error {
 			if n := bools(o.offset >= 0, o.time != "", o.all); n != 1 {
-				return badUsage("it needs one of --before-offset, --before-time and --all")
+				return badUsage("this command needs one of --before-offset, --before-time and --all")
 			}
 			only, err := partitionList(o.partitions)
 			if err != nil {

@@ -39,7 +39,7 @@ func (s *Server) importKRaft(dir string, read func() (*kraftimport.Metadata, err
 		return nil, err
 	}
 	if s.cluster == nil && slices.ContainsFunc(m.Voters, func(id int32) bool { return id != s.logs.NodeID() }) {
-		return nil, fmt.Errorf("the metadata of Apache Kafka in %s was kept by the nodes %d, and this is node %d alone: its copy may lack the newest changes. "+
+		return nil, fmt.Errorf("the metadata of Apache Kafka in %s was kept by the nodes %d, but node %d is now the only controller, and its copy may lack the newest changes. "+
 			"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, s.logs.NodeID())
 	}
 	s.logger.Info("Importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)

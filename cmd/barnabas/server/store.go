@@ -123,7 +123,7 @@ func refuseEmbedded(b *config.Broker) error {
 			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}
 		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too
-			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): what ZooKeeper knows of its partitions is old or of another cluster. "+
+			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): the partition metadata in ZooKeeper is out of date or belongs to another cluster. "+
 				"Remove zookeeper.connect, and start with --import to convert the directory", dir)
 		}
 	}

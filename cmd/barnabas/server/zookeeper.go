@@ -39,7 +39,7 @@ func zooKeeperOptions(c *config.Config, logger *slog.Logger) (zkstore.Options, e
 		return zkstore.Options{}, err
 	}
 	if b.ZooKeeper.SetACL && login == nil && !hasCertificate {
-		return zkstore.Options{}, errors.New("zookeeper.set.acl=true: znodes can be protected only if the broker logs in to ZooKeeper, by a section Client in the JAAS file or by a TLS certificate")
+		return zkstore.Options{}, errors.New("zookeeper.set.acl=true: znodes can be protected only if the broker logs in to ZooKeeper, with a Client section in the JAAS file or with a TLS client certificate")
 	}
 	return zkstore.Options{
 		Connect: b.ZooKeeper.Connect, SessionTimeout: b.ZooKeeper.SessionTimeout, ConnectTimeout: b.ZooKeeper.ConnectionTimeout,
