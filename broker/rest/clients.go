@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// idleClient is how long a Kafka client may stay unused before it is closed.
+	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
 	idleClient = time.Minute
 	// maxClients limits the Kafka clients that the callers from one network can have at a time; see package places.
 	maxClients = 64
@@ -94,7 +94,8 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 	}, nil
 }
 
-// closeIdle closes clients that nothing has used lately. The caller holds the lock.
+// closeIdle closes clients that have been unused for longer than idleClient. It runs only before a new client is created,
+// so idle clients stay open until then, and never take the place of a new one. The caller holds the lock.
 func (c *clients) closeIdle() {
 	for id, cl := range c.of {
 		if cl.users == 0 && time.Since(cl.used) > idleClient {

@@ -209,7 +209,7 @@ func (i *instance) stop() {
 	if i.client == nil {
 		return
 	}
-	if i.autoCommit && len(i.topics) > 0 {
+	if i.autoCommit && (len(i.topics) > 0 || i.pattern != "") {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		i.client.CommitMarkedOffsets(ctx) // if this fails, the records are delivered again
 		cancel()

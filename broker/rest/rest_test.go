@@ -262,3 +262,21 @@ func TestHEADTakesNoRecords(t *testing.T) {
 		t.Errorf("the records are %v", got)
 	}
 }
+
+func TestDeletedConsumerOfAPatternHasCommitted(t *testing.T) {
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
+	c := caller{t: t, url: "http://" + b.Address("HTTP")}
+	c.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":1}`, 201, "")
+	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 200, `"offset":0`)
+	instance := c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
+	c.do("POST", instance+"/subscription", jsonV2, `{"topic_pattern":"ord.*"}`, 204, "")
+	c.read(instance, jsonV2, 1)
+	c.do("DELETE", instance, jsonV2, "", 204, "")
+
+	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":2}]}`, 200, `"offset":1`)
+	instance = c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
+	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
+	if got := c.read(instance, jsonV2, 1); got[0] != "2" {
+		t.Errorf("the next member of the group got %v", got)
+	}
+}
