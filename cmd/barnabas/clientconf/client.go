@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/config"
@@ -20,9 +19,8 @@ import (
 
 // Client is the settings with which a client connects.
 type Client struct {
-	BootstrapServers string        // bootstrap.servers; may be empty
-	ClientID         string        // client.id; may be empty
-	RequestTimeout   time.Duration // request.timeout.ms; 0: not set
+	BootstrapServers string // bootstrap.servers; may be empty
+	ClientID         string // client.id; may be empty
 	Protocol         config.SecurityProtocol
 	TLS              *tls.Config    // nil without TLS
 	Mechanism        sasl.Mechanism // nil without SASL
@@ -37,14 +35,15 @@ type Options struct {
 	Getenv func(string) string // default: os.Getenv
 }
 
-// knownKeys lists the client properties that this package uses. All other properties are ignored.
+// knownKeys lists the client properties that this package reads. All other properties are ignored.
+// request.timeout.ms is only validated, because the commands have timeouts of their own.
 var knownKeys = []string{"bootstrap.servers", "client.id", "request.timeout.ms", "security.protocol", "sasl.mechanism",
 	"sasl.jaas.config", "sasl.kerberos.service.name", "sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.scope", "sasl.oauthbearer.header.urlencode",
 	"ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
 	"ssl.keystore.type", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.key", "ssl.keystore.certificate.chain",
 	"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites"}
 
-// Known reports whether the key has an effect here.
+// Known reports whether this package reads the key.
 func Known(key string) bool { return slices.Contains(knownKeys, key) }
 
 // reader holds the properties while they are being parsed.
@@ -83,11 +82,9 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 	}
 	c := &Client{BootstrapServers: r.values["bootstrap.servers"], ClientID: r.values["client.id"]}
 	if text := r.values["request.timeout.ms"]; text != "" {
-		ms, err := strconv.ParseInt(text, 10, 32)
-		if err != nil || ms < 0 {
+		if ms, err := strconv.ParseInt(text, 10, 32); err != nil || ms < 0 {
 			return nil, fmt.Errorf("request.timeout.ms=%s is not a number of milliseconds", text)
 		}
-		c.RequestTimeout = time.Duration(ms) * time.Millisecond
 	}
 	if err := r.protocol(c); err != nil {
 		return nil, err
@@ -146,6 +143,9 @@ func (r *reader) tls(c *Client) (err error) {
 // Kgo returns the settings as options for a franz-go client.
 func (c *Client) Kgo() []kgo.Opt {
 	var opts []kgo.Opt
+	if c.ClientID != "" {
+		opts = append(opts, kgo.ClientID(c.ClientID))
+	}
 	if c.Dial != nil {
 		opts = append(opts, kgo.Dialer(c.Dial))
 	}
