@@ -272,3 +272,8 @@ schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
 
 schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
 	$(SCHEMAS) ./broker/registry -run TestCostOfHostileSchemas -timed
+
+.PHONY: works-with
+
+works-with: ## Kafka Connect, MirrorMaker 2, an exporter and a terminal interface; WORKS_WITH_FLAGS="-broker apache-4.4.0" tests the tests
+	go test -count=1 -v -timeout 30m ./tests/interop/workswith -peers $(WORKS_WITH_FLAGS)
