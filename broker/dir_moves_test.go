@@ -44,6 +44,13 @@ func dirOf(t *testing.T, b *brokertest.Broker, topic string, dirs ...string) str
 
 func moveTo(t *testing.T, b *brokertest.Broker, topic, dir string) {
 	t.Helper()
+	if code := requestMove(t, b, topic, dir); code != 0 {
+		t.Fatalf("error %d", code)
+	}
+}
+
+func requestMove(t *testing.T, b *brokertest.Broker, topic, dir string) (code int16) {
+	t.Helper()
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.SetVersion(2)
 	d := kmsg.NewAlterReplicaLogDirsRequestDir()
@@ -53,8 +60,24 @@ func moveTo(t *testing.T, b *brokertest.Broker, topic, dir string) {
 	d.Topics = append(d.Topics, dt)
 	req.Dirs = append(req.Dirs, d)
 	resp := dial(t, b).call(req).(*kmsg.AlterReplicaLogDirsResponse)
-	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
-		t.Fatalf("error %d", code)
+	return resp.Topics[0].Partitions[0].ErrorCode
+}
+
+func TestDirectoryIsKeptForAReplicaThatComesLater(t *testing.T) {
+	for i := range 2 { // one of the two directories is not the broker's own choice
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			dirs := []string{t.TempDir(), t.TempDir()}
+			dir := dirs[i]
+			b := brokertest.Start(t, "log.dirs="+dirs[0]+","+dirs[1])
+			if code := requestMove(t, b, "moving", dir); code != kerr.UnknownTopicOrPartition.Code {
+				t.Errorf("error %d, want UNKNOWN_TOPIC_OR_PARTITION", code)
+			}
+			if _, err := adminOf(t, b).CreateTopic(context.Background(), 1, 1, nil, "moving"); err != nil {
+				t.Fatal(err)
+			}
+			produceKB(t, b, "old", 1, 1)
+			waitForDir(t, b, dir)
+		})
 	}
 }
 

@@ -88,6 +88,7 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 		errs[places[i]] = err
 	}
 	b.node.ResumeMoves()
+	b.node.StartWantedMoves()
 	leads := false
 	for i := range asked {
 		c := &asked[i]

@@ -12,6 +12,7 @@ func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
 	settingsOf := b.topicSettings(image)
 	if b.directed == nil {
 		b.Replicas.Apply(replication.CommandsFor(d.ReplicaCommands(b.NodeID), b.NodeID), settingsOf)
+		b.node.StartWantedMoves()
 		if slices.ContainsFunc(d.Partitions, func(p metadata.PartitionDelta) bool {
 			return p.After.Leader == b.NodeID && p.LeaderChanged() && len(p.After.Replicas) > 1
 		}) {

@@ -84,5 +84,13 @@ func (h *Handlers) newTopic(name string) metadata.NewTopic {
 			return metadata.NewTopic{Name: name, Partitions: 1, ReplicationFactor: factor, Configs: []metadata.ConfigEntry{entry("cleanup.policy", "compact")}}
 		}
 	}
-	return metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1}
+	// As in Apache Kafka 4, the controller's defaults (-1) apply only to what this broker does not set itself.
+	t := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1}
+	if h.Config().IsSet("num.partitions") {
+		t.Partitions = c.Topics.NumPartitions
+	}
+	if h.Config().IsSet("default.replication.factor") {
+		t.ReplicationFactor = c.Topics.DefaultReplicationFactor
+	}
+	return t
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,10 +21,19 @@ type dirMoves struct {
 
 	mu    sync.Mutex
 	moves map[protocol.TopicPartition]context.CancelFunc
+
+	// wanted has the directories that were requested for replicas that this broker does not host yet. As in Apache Kafka, a
+	// restart forgets them. wantedMu is never held together with mu.
+	wantedMu sync.Mutex
+	wanted   map[protocol.TopicPartition]string
 }
 
+// maxWantedDirs limits dirMoves.wanted. Further requests get the same answer but are not remembered; tools repeat them anyway.
+const maxWantedDirs = 10_000
+
 func newDirMoves(n *Node, threads int) *dirMoves {
-	return &dirMoves{n: n, slots: make(chan struct{}, max(threads, 1)), moves: map[protocol.TopicPartition]context.CancelFunc{}}
+	return &dirMoves{n: n, slots: make(chan struct{}, max(threads, 1)), moves: map[protocol.TopicPartition]context.CancelFunc{},
+		wanted: map[protocol.TopicPartition]string{}}
 }
 
 // start begins to move a partition's log to a data directory. If a move to another directory is under way, start cancels
@@ -35,8 +46,17 @@ func (m *dirMoves) start(tp protocol.TopicPartition, dir string) error {
 	if !known {
 		return protocol.ErrLogDirNotFound
 	}
-	partition := m.n.Replicas.Get(tp.Topic, tp.Partition)
-	if partition == nil {
+	m.wantedMu.Lock()
+	delete(m.wanted, tp)
+	partition := m.n.Replicas.Get(tp.Topic, tp.Partition) // under the lock, so that startWanted cannot miss the entry
+	if partition == nil && len(m.wanted) < maxWantedDirs {
+		m.wanted[protocol.TopicPartition{Topic: strings.Clone(tp.Topic), Partition: tp.Partition}] = strings.Clone(dir)
+	}
+	m.wantedMu.Unlock()
+	switch {
+	case partition == nil && m.n.Image().Partition(tp) == nil:
+		return protocol.ErrUnknownTopicOrPartition
+	case partition == nil:
 		return protocol.ErrReplicaNotAvailable
 	}
 	if _, err := partition.Log(); err != nil {
@@ -45,6 +65,21 @@ func (m *dirMoves) start(tp protocol.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.startLocked(tp, dir)
+}
+
+// startWanted begins the moves that were requested before this broker hosted the replicas.
+func (m *dirMoves) startWanted() {
+	m.wantedMu.Lock()
+	wanted := maps.Clone(m.wanted)
+	m.wantedMu.Unlock()
+	for tp, dir := range wanted {
+		if m.n.Replicas.Get(tp.Topic, tp.Partition) == nil {
+			continue
+		}
+		if err := m.start(tp, dir); err != nil {
+			m.n.Logger.Warn("cannot move a new replica to the data directory that was requested for it", "topic", tp.Topic, "partition", tp.Partition, "dir", dir, "err", err)
+		}
+	}
 }
 
 func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
