@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/auth/internal/javaregexp"
 )
@@ -68,7 +69,9 @@ type rule struct {
 }
 
 // ruleText is Kafka's grammar of one rule.
-var ruleText = regexp.MustCompile(`\A(?:(DEFAULT)|RULE:\[(\d*):([^\]]*)\](?:\(([^)]*)\))?(?:(s)/([^/]*)/([^/]*)/(g)?)?/?([LU])?)\z`)
+var ruleText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\A(?:(DEFAULT)|RULE:\[(\d*):([^\]]*)\](?:\(([^)]*)\))?(?:(s)/([^/]*)/([^/]*)/(g)?)?/?([LU])?)\z`)
+})
 
 // ParseRules parses the rules. An empty list means DEFAULT.
 func ParseRules(defaultRealm string, texts []string) (*Rules, error) {
@@ -87,8 +90,8 @@ func ParseRules(defaultRealm string, texts []string) (*Rules, error) {
 }
 
 func parseRule(defaultRealm, text string) (rule, error) {
-	m := ruleText.FindStringSubmatch(text)
-	at := ruleText.FindStringSubmatchIndex(text)
+	m := ruleText().FindStringSubmatch(text)
+	at := ruleText().FindStringSubmatchIndex(text)
 	if m == nil {
 		return rule{}, errors.New("neither DEFAULT nor RULE:[n:format](match)s/from/to/g")
 	}

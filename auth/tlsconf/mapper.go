@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/internal/javaregexp"
@@ -27,8 +28,12 @@ type mappingRule struct {
 const mappingRuleText = `(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?).*?|(.*?)`
 
 var (
-	mappingRuleSplitter = regexp.MustCompile(`\s*(` + mappingRuleText + `)\s*(?:,\s*|$)`)
-	mappingRuleParser   = regexp.MustCompile(`\A(?:` + mappingRuleText + `)`)
+	mappingRuleSplitter = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\s*(` + mappingRuleText + `)\s*(?:,\s*|$)`)
+	})
+	mappingRuleParser = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`\A(?:` + mappingRuleText + `)`)
+	})
 )
 
 // ParseMapper parses the rules. An empty text means DEFAULT.
@@ -37,9 +42,9 @@ func ParseMapper(text string) (*Mapper, error) {
 		text = "DEFAULT"
 	}
 	out := &Mapper{}
-	for _, split := range mappingRuleSplitter.FindAllStringSubmatch(strings.TrimSpace(text), -1) {
+	for _, split := range mappingRuleSplitter().FindAllStringSubmatch(strings.TrimSpace(text), -1) {
 		rule := split[1]
-		m := mappingRuleParser.FindStringSubmatchIndex(rule)
+		m := mappingRuleParser().FindStringSubmatchIndex(rule)
 		if m == nil || m[1] != len(rule) {
 			return nil, fmt.Errorf("rule %q of ssl.principal.mapping.rules is neither DEFAULT nor RULE:pattern/replacement/[LU]", rule)
 		}
@@ -70,7 +75,9 @@ func parseMappingRule(pattern, replacement, letters string) (mappingRule, error)
 	return r, err
 }
 
-var groupReference = regexp.MustCompile(`\$(\d+)`)
+var groupReference = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\$(\d+)`)
+})
 
 // literalReferences puts a backslash before each $n for which there is no group n, so that it stays literal text. It copies
 // Kafka's behavior, including two quirks. First, digits are dropped from the right of n until it names a group. Second, the
@@ -81,7 +88,7 @@ func literalReferences(replacement string, groups int) (string, error) {
 		return replacement, nil
 	}
 	value := replacement
-	for _, m := range groupReference.FindAllStringSubmatchIndex(replacement, -1) {
+	for _, m := range groupReference().FindAllStringSubmatchIndex(replacement, -1) {
 		digits := replacement[m[2]:m[3]]
 		if digits[0] == '0' {
 			continue

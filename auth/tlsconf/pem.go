@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // pemBlock finds blocks as Kafka does, which is more lenient than RFC 7468: line breaks may have been turned into spaces
 // when the text was put in a properties file.
-var pemBlock = regexp.MustCompile(`-+BEGIN\s+([A-Z0-9 ]+?)\s*-+((?:\s*[^\r\n:]+:[^\r\n]*[\r\n]+)*)([a-zA-Z0-9/+=\s]*)-+END\s+([A-Z0-9 ]+?)\s*-+`)
+var pemBlock = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`-+BEGIN\s+([A-Z0-9 ]+?)\s*-+((?:\s*[^\r\n:]+:[^\r\n]*[\r\n]+)*)([a-zA-Z0-9/+=\s]*)-+END\s+([A-Z0-9 ]+?)\s*-+`)
+})
 
 // pemContent is what PEM text holds.
 type pemContent struct {
@@ -39,7 +42,7 @@ func (p *pemContent) chain() (chain []*x509.Certificate, err error) {
 
 func parsePEM(text []byte, passwords Passwords) (*pemContent, error) {
 	out := new(pemContent)
-	for _, m := range pemBlock.FindAllSubmatch(text, -1) {
+	for _, m := range pemBlock().FindAllSubmatch(text, -1) {
 		kind, headers := string(m[1]), string(m[2])
 		if kind != string(m[4]) {
 			return nil, fmt.Errorf("PEM: BEGIN %.40s ends with END %.40s", kind, m[4])

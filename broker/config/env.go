@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // notMapped are variables that container images read themselves and do not turn into keys.
@@ -38,11 +39,13 @@ func EnvironmentProperties(environ []string) []Property {
 
 // serviceVariable matches the variables that Kubernetes sets in every container for each service of the namespace. It
 // does not match NAME_PORT, which may be one of our keys.
-var serviceVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT(_.+)?)$|_PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$`)
+var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`_SERVICE_(HOST|PORT(_.+)?)$|_PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$`)
+})
 
 func isServiceVariable(name, value string) bool {
 	protocol, _, isURL := strings.Cut(value, "://")
-	return serviceVariable.MatchString(name) ||
+	return serviceVariable().MatchString(name) ||
 		strings.HasSuffix(name, "_PORT") && isURL && slices.Contains([]string{"tcp", "udp", "sctp"}, protocol)
 }
 

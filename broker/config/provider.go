@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Class names of config providers.
@@ -18,7 +19,9 @@ const (
 )
 
 // variablePattern is ${provider:key} or ${provider:path:key}.
-var variablePattern = regexp.MustCompile(`\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}`)
+var variablePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}`)
+})
 
 // provider returns the value of a key at a path. If it returns errNotFound, the variable is left as it is.
 type provider func(path, key string) (string, error)
@@ -57,8 +60,8 @@ func (c *Config) resolveProviders(o Options) Problems {
 // expand replaces each variable once. It does not expand the results again.
 func expand(value string, providers map[string]provider) (string, error) {
 	var failed error
-	out := variablePattern.ReplaceAllStringFunc(value, func(variable string) string {
-		m := variablePattern.FindStringSubmatch(variable)
+	out := variablePattern().ReplaceAllStringFunc(value, func(variable string) string {
+		m := variablePattern().FindStringSubmatch(variable)
 		p, ok := providers[m[1]]
 		if !ok {
 			return variable

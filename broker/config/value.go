@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -224,12 +225,14 @@ func (v Valid) checkText(value string) error {
 	return nil
 }
 
-var isoDurationForm = regexp.MustCompile(`^P(\d+D)?(T(\d+H)?(\d+M)?(\d+(?:\.\d{1,9})?S)?)?$`)
+var isoDurationForm = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^P(\d+D)?(T(\d+H)?(\d+M)?(\d+(?:\.\d{1,9})?S)?)?$`)
+})
 
 // ParseISODuration parses PnDTnHnMn.nS, with at least one part and no sign. A duration of more than 290 years becomes
 // 290 years.
 func ParseISODuration(s string) (d time.Duration, ok bool) {
-	m := isoDurationForm.FindStringSubmatch(strings.ToUpper(s))
+	m := isoDurationForm().FindStringSubmatch(strings.ToUpper(s))
 	if m == nil || len(m[0]) == 1 || m[2] == "T" {
 		return 0, false
 	}

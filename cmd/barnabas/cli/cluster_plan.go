@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -309,11 +310,13 @@ type planSteps struct {
 	Use     []string `json:"use"`     // commands to run last, on this machine
 }
 
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
+var plainWord = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
+})
 
 // shellWord quotes s if it contains characters that are special to a shell.
 func shellWord(s string) string {
-	if plainWord.MatchString(s) {
+	if plainWord().MatchString(s) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

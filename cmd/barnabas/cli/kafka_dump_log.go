@@ -101,7 +101,7 @@ func segmentBase(file string) (int64, error) {
 }
 
 func (o *kafkaDumpLog) dumpSegment(file string) error {
-	if m := checkpointName.FindStringSubmatch(filepath.Base(file)); m != nil {
+	if m := checkpointName().FindStringSubmatch(filepath.Base(file)); m != nil {
 		end, _ := strconv.ParseInt(m[1], 10, 64)
 		epoch, _ := strconv.Atoi(m[2])
 		fmt.Fprintf(o.out, "Snapshot end offset: %d, epoch: %d\n", end, epoch)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/recordjson"
@@ -86,7 +87,9 @@ func describeControl(r *protocol.Record) string {
 }
 
 // checkpointName matches the file name of a metadata snapshot, and captures its end offset and epoch.
-var checkpointName = regexp.MustCompile(`^(\d{20})-(\d{10})\.checkpoint$`)
+var checkpointName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d{20})-(\d{10})\.checkpoint$`)
+})
 
 // dumpProducers prints a producer state snapshot.
 func (o *kafkaDumpLog) dumpProducers(file string) error {

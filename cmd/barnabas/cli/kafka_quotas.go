@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -89,14 +90,16 @@ func (e *env) kafkaQuotas(ctx context.Context, a *admin, t quotaTarget, alter bo
 	return nil
 }
 
-var scramText = regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
+var scramText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
+})
 
 // kafkaAlterScram sets and deletes SCRAM credentials. Settings have the syntax of kafka-configs:
 // SCRAM-SHA-256=[iterations=8192,password=secret].
 func (e *env) kafkaAlterScram(ctx context.Context, a *admin, user string, add [][2]string, del []string) error {
 	var set []scramUpsertion
 	for _, kv := range add {
-		m := scramText.FindStringSubmatch(kv[1])
+		m := scramText().FindStringSubmatch(kv[1])
 		if m == nil {
 			return &usageError{message: "Invalid credential property " + kv[0] + ": expected [password=...] or [iterations=N,password=...]"}
 		}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // plannedNode is one machine of the cluster that `cluster plan` configures. Clients connect to Port and controllers to
@@ -42,7 +43,9 @@ const (
 	adminName = "admin"
 )
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
+var hostName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
+})
 
 // parsePlannedHosts parses hosts, each with an optional port. Each host must be a different machine.
 func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
@@ -63,7 +66,7 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 			}
 		}
 		address, err := netip.ParseAddr(n.Host)
-		if err != nil && !hostName.MatchString(n.Host) || address.Zone() != "" {
+		if err != nil && !hostName().MatchString(n.Host) || address.Zone() != "" {
 			return nil, badUsage("%q is not a host name or address", text)
 		}
 		if err == nil && address.IsUnspecified() {
