@@ -215,7 +215,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 			return b.peers.Connect(ctx, id)
 		}, ReplicaLagMax: follow.LagTimeMax, FetchMaxBytes: follow.FetchResponseMaxBytes, FetchPartitionMaxBytes: follow.FetchMaxBytes,
 		FetchMinBytes: follow.FetchMinBytes, FetchMaxWait: follow.FetchWaitMax, FetchBackoff: follow.FetchBackoff,
-		Throttle: node.CopyingThrottle(b.Context),
+		Throttle: node.CopyingThrottle(b.Context), CatchUpGently: func() bool { return b.Config().Broker().Replication.CatchUpGently },
 	})
 	if err := b.node.Register(ctx); err != nil {
 		return nil, err

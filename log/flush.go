@@ -136,6 +136,30 @@ func (l *Log) syncSegment(s *segment, indexes bool) error {
 	return nil
 }
 
+// writebackUnit is how many bytes StartWriteback hands to the disk at a time.
+const writebackUnit = 1 << 20
+
+// StartWriteback asks the operating system to begin writing the last n bytes of the log to the disk, in whole MiB; the
+// remainder is left for a later call. It promises nothing about durability, and does nothing on systems other than Linux.
+// It may be called from any goroutine.
+func (l *Log) StartWriteback(n int64) {
+	segments := *l.segments.Load()
+	s := segments[len(segments)-1]
+	size := s.size.Load()
+	from, to := max(0, size-n)/writebackUnit*writebackUnit, size/writebackUnit*writebackUnit
+	if from >= to {
+		return
+	}
+	o, err := l.acquire(s, false)
+	if err != nil {
+		return
+	}
+	defer o.file.release()
+	if f, ok := o.file.f.(interface{ StartWriteback(offset, n int64) }); ok {
+		f.StartWriteback(from, to-from)
+	}
+}
+
 // syncIfExists makes a file durable, if it exists.
 func syncIfExists(fsys FS, path string) error {
 	f, err := fsys.OpenFile(path, os.O_RDWR, 0)

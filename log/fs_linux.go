@@ -33,3 +33,9 @@ func (OS) SyncAll(name string) error {
 	defer d.Close()
 	return unix.Syncfs(int(d.Fd()))
 }
+
+// StartWriteback makes the kernel begin to write a range of the file to the disk. It does not wait for that. Write errors
+// remain for the next sync to report.
+func (f osFile) StartWriteback(offset, n int64) {
+	_ = unix.SyncFileRange(int(f.Fd()), offset, n, unix.SYNC_FILE_RANGE_WRITE)
+}

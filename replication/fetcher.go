@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetcher replicates the partitions that one other broker leads. It runs in a loop: apply the controller's changes, send a
+// fetcher replicates partitions that one other broker leads. It runs in a loop: apply the controller's changes, send a
 // fetch for the partitions whose state has changed, and append the records in the response.
 type fetcher struct {
 	manager *Manager
-	source  int32
+	source  Source
 	wake    chan struct{} // signaled when the map changes gets an entry
 
 	mu      sync.Mutex
@@ -32,6 +32,12 @@ type fetcher struct {
 	logsFailed int64                  // value of log.Manager.Failures at the last check by noticeFailures
 	failures   int                    // consecutive failures of the connection
 	byNames    bool                   // the leader does not support topic ids in Fetch
+
+	// Only a catch-up fetcher uses these.
+	pace        pace
+	paced       bool      // the request under way follows the pace
+	stepBytes   int64     // of records in the last response
+	urgentUntil time.Time // see isPaced
 }
 
 // followed is the fetcher's state for one partition that it replicates.
@@ -49,7 +55,7 @@ type followed struct {
 	notBefore time.Time // the partition is not fetched before this time
 }
 
-func newFetcher(m *Manager, source int32) *fetcher {
+func newFetcher(m *Manager, source Source) *fetcher {
 	return &fetcher{
 		manager: m, source: source, wake: make(chan struct{}, 1), changes: map[*Partition]int32{}, partitions: map[*Partition]*followed{},
 		byKey: map[followKey]*followed{}, touched: map[*followed]struct{}{}, delayed: map[*followed]struct{}{},
@@ -76,13 +82,25 @@ func (f *fetcher) run(ctx context.Context) {
 			f.pause(ctx, until)
 			continue
 		}
+		began := f.manager.opts.Now()
 		response, err := f.send(ctx, request)
 		if err == nil {
 			err = f.answered(ctx, response)
 		}
 		if err != nil && ctx.Err() == nil {
 			f.pause(ctx, f.failed(err))
+		} else if f.paced {
+			f.rest(ctx, began)
 		}
+	}
+}
+
+// rest pauses after a paced step, which began at the given time.
+func (f *fetcher) rest(ctx context.Context, began time.Time) {
+	now := f.manager.opts.Now()
+	if rest := f.pace.stepped(f.stepBytes, now.Sub(began)); rest > 0 {
+		f.pause(ctx, now.Add(rest))
+		f.pace.rested(f.manager.opts.Now().Sub(now))
 	}
 }
 
@@ -138,7 +156,7 @@ func (f *fetcher) failed(err error) (until time.Time) {
 	f.disconnect()
 	f.failures++
 	if isReported(f.failures) {
-		f.manager.opts.Logger.Warn("cannot fetch from a leader", "broker", f.source, "failures", f.failures, "err", err)
+		f.manager.opts.Logger.Warn("cannot fetch from a leader", "broker", f.source.Broker, "failures", f.failures, "err", err)
 	}
 	return f.manager.opts.Now().Add(f.backoff(f.failures))
 }
@@ -260,6 +278,12 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 	opts := &f.manager.opts
 	r.ReplicaState.ID, r.ReplicaState.Epoch = opts.BrokerID, opts.BrokerEpoch()
 	r.MaxBytes, r.MinBytes = opts.FetchMaxBytes, opts.FetchMinBytes
+	if f.paced, f.stepBytes = f.isPaced(now), 0; f.paced {
+		r.MaxBytes = f.pace.maxBytes(r.MaxBytes)
+	}
+	if f.source.CatchUp {
+		r.MinBytes = 1 // a step may be smaller than replica.fetch.min.bytes
+	}
 	wait := opts.FetchMaxWait
 	if !until.IsZero() {
 		wait = min(wait, until.Sub(now))
@@ -357,7 +381,7 @@ func (f *fetcher) connect(ctx context.Context) error {
 	if f.conn != nil {
 		return nil
 	}
-	conn, err := f.manager.opts.Connect(ctx, f.source)
+	conn, err := f.manager.opts.Connect(ctx, f.source.Broker)
 	if err == nil {
 		f.conn = conn
 	}
@@ -378,6 +402,7 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 		}
 		return nil
 	}
+	var misplaced []*followed
 	for i := range response.Topics {
 		topic := &response.Topics[i]
 		key := followKey{name: topic.Topic}
@@ -391,8 +416,14 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 				if err := f.take(ctx, p, &topic.Partitions[j]); err != nil {
 					return err
 				}
+				if p.failures == 0 && !p.fenced && f.isMisplaced(p, &topic.Partitions[j]) {
+					misplaced = append(misplaced, p)
+				}
 			}
 		}
+	}
+	for _, p := range misplaced {
+		f.manager.fetchers.pass(f, p.Partition, p.leaderEpoch)
 	}
 	return nil
 }
@@ -415,9 +446,14 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 		err = p.truncateDiverging(p.leaderEpoch, answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset)
 	default:
 		p.puzzled = 0
+		lag, highWatermark := p.Lag(), p.leaderHighWatermark.Load()
 		var connErr error
 		if err, connErr = f.takeFetched(ctx, p, answer); connErr != nil {
 			return connErr
+		}
+		if f.source.CatchUp && err == nil {
+			written := max(0, answer.HighWatermark-highWatermark)
+			f.noteCaughtUp(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
 		}
 		if f.manager.opts.Throttle != nil {
 			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(answer.RecordBatches)), f.manager.opts.Now())
@@ -434,7 +470,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 		p.notBefore = f.manager.opts.Now().Add(f.backoff(p.failures))
 		f.delayed[p] = struct{}{}
 		if p.failures > 4 && isReported(p.failures) {
-			f.manager.opts.Logger.Warn("cannot follow a partition", "topic", p.Topic, "partition", p.Partition.Partition, "broker", f.source,
+			f.manager.opts.Logger.Warn("cannot follow a partition", "topic", p.Topic, "partition", p.Partition.Partition, "broker", f.source.Broker,
 				"failures", p.failures, "err", err)
 		}
 	}

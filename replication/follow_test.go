@@ -159,7 +159,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 	}})
 	defer m.Close()
 	p := mustApply(t, m, command(1, 2, 0, 0, 1))
-	r, _, err := m.NextFetch(1)
+	r, _, err := m.NextFetch(Source{Broker: 1})
 	if err != nil || r == nil {
 		t.Fatal(r, err)
 	}
@@ -169,7 +169,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 	response.SessionID, response.Topics = 1, append(response.Topics, topic)
 	go func() {
 		defer close(answered)
-		m.FetchAnswered(1, response, nil)
+		m.FetchAnswered(Source{Broker: 1}, response, nil)
 	}()
 	<-asked
 	l, err := p.Log()
@@ -198,7 +198,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 		t.Fatal(moved, err)
 	}
 	<-answered
-	if r, _, err = m.NextFetch(1); err != nil || r == nil || len(r.Topics) == 0 || r.Topics[0].Partitions[0].FetchOffset != 10 {
+	if r, _, err = m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.Topics) == 0 || r.Topics[0].Partitions[0].FetchOffset != 10 {
 		t.Errorf("the follower asks for %+v, %v", r, err)
 	}
 }
@@ -263,7 +263,7 @@ func compareWithLeader(t *testing.T, highWatermark, segmentSize int64) {
 	// exchange answers a request of the follower, which is to ask for an offset, and checks where its log ends then.
 	exchange := func(leader int32, asked int64, records []byte, logEnd int64) {
 		t.Helper()
-		r, _, err := m.NextFetch(leader)
+		r, _, err := m.NextFetch(Source{Broker: leader})
 		if err != nil || r == nil || len(r.Topics) != 1 {
 			t.Fatal(r, err)
 		}
@@ -274,7 +274,7 @@ func compareWithLeader(t *testing.T, highWatermark, segmentSize int64) {
 		answer.RecordBatches, answer.HighWatermark = records, highWatermark
 		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
 		response.Topics = append(response.Topics, topic)
-		m.FetchAnswered(leader, response, nil)
+		m.FetchAnswered(Source{Broker: leader}, response, nil)
 		if l.LogEndOffset() != logEnd {
 			t.Fatalf("the follower's log ends at %d, not %d", l.LogEndOffset(), logEnd)
 		}
@@ -331,7 +331,7 @@ func TestFollowerWithoutEpochsPassesOverWhatItsLeaderHasDeleted(t *testing.T) {
 		mustApply(t, m, command(3, 2, 1, 1, 2, 3))
 		asked := int64(-1)
 		for range 5 {
-			r, _, err := m.NextFetch(3)
+			r, _, err := m.NextFetch(Source{Broker: 3})
 			if err != nil || r == nil || len(r.Topics) != 1 {
 				t.Fatal(r, err)
 			}
@@ -342,7 +342,7 @@ func TestFollowerWithoutEpochsPassesOverWhatItsLeaderHasDeleted(t *testing.T) {
 			refused.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
 			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, refused)
 			response.Topics = append(response.Topics, topic)
-			m.FetchAnswered(3, response, nil)
+			m.FetchAnswered(Source{Broker: 3}, response, nil)
 		}
 		if asked != start {
 			t.Errorf("the leader's log begins at %d, and the follower asks for offset %d", start, asked)
@@ -369,7 +369,7 @@ func TestFollowerTellsWhatItHasDeleted(t *testing.T) {
 	exchange := func(records []byte) *kmsg.FetchRequest {
 		t.Helper()
 		now = now.Add(logStartsPeriod)
-		r, _, err := m.NextFetch(1)
+		r, _, err := m.NextFetch(Source{Broker: 1})
 		if err != nil || r == nil {
 			t.Fatal(r, err)
 		}
@@ -381,7 +381,7 @@ func TestFollowerTellsWhatItHasDeleted(t *testing.T) {
 			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
 			response.Topics = append(response.Topics, topic)
 		}
-		m.FetchAnswered(1, response, nil)
+		m.FetchAnswered(Source{Broker: 1}, response, nil)
 		return r
 	}
 	exchange(testBatch(t, "a"))
@@ -413,7 +413,7 @@ func TestFollowerWithoutDiskFetchesNothing(t *testing.T) {
 		Connect: func(context.Context, int32) (LeaderConnection, error) { return &offsetsConnection{}, nil }})
 	defer m.Close()
 	p := mustApply(t, m, command(1, 2, 0, 0, 1))
-	if r, _, err := m.NextFetch(1); err != nil || r == nil || len(r.Topics) != 1 {
+	if r, _, err := m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.Topics) != 1 {
 		t.Fatal(r, err)
 	}
 	l, err := p.Log()
@@ -425,10 +425,10 @@ func TestFollowerWithoutDiskFetchesNothing(t *testing.T) {
 	answer.HighWatermark, answer.RecordBatches = 1, testBatch(t, "a")
 	topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
 	response.SessionID, response.Topics = 1, append(response.Topics, topic)
-	m.FetchAnswered(1, response, nil)
+	m.FetchAnswered(Source{Broker: 1}, response, nil)
 	for range 5 {
 		now = now.Add(2 * time.Second)
-		r, _, err := m.NextFetch(1)
+		r, _, err := m.NextFetch(Source{Broker: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -438,7 +438,7 @@ func TestFollowerWithoutDiskFetchesNothing(t *testing.T) {
 		if len(r.Topics) != 0 {
 			t.Fatalf("the follower asks for %+v", r.Topics)
 		}
-		m.FetchAnswered(1, kmsg.NewPtrFetchResponse(), nil)
+		m.FetchAnswered(Source{Broker: 1}, kmsg.NewPtrFetchResponse(), nil)
 	}
 }
 
@@ -461,13 +461,13 @@ func TestQuietPartitionLeavesTheSessionWhenItsLogFails(t *testing.T) {
 	response := kmsg.NewPtrFetchResponse()
 	response.SessionID = 1
 	for named := 1; named >= 0; named-- {
-		if r, _, err := m.NextFetch(1); err != nil || r == nil || len(r.Topics) != named || len(r.ForgottenTopics) != 0 {
+		if r, _, err := m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.Topics) != named || len(r.ForgottenTopics) != 0 {
 			t.Fatal(r, err)
 		}
-		m.FetchAnswered(1, response, nil)
+		m.FetchAnswered(Source{Broker: 1}, response, nil)
 	}
 	logs.FailDir(l.DataDir(), syscall.EIO)
-	if r, _, err := m.NextFetch(1); err != nil || r == nil || len(r.ForgottenTopics) != 1 {
+	if r, _, err := m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.ForgottenTopics) != 1 {
 		t.Errorf("the next request is %+v, %v", r, err)
 	}
 }
@@ -508,7 +508,7 @@ func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 	appendTo(t, p, "not committed")
 	mustApply(t, m, command(3, 2, 1, 2, 2, 3))
 	for range 10 {
-		r, _, err := m.NextFetch(3)
+		r, _, err := m.NextFetch(Source{Broker: 3})
 		if err != nil || r == nil || len(r.Topics) != 1 {
 			t.Fatal(r, err)
 		}
@@ -523,7 +523,7 @@ func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 		refused.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
 		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, refused)
 		response.Topics = append(response.Topics, topic)
-		m.FetchAnswered(3, response, nil)
+		m.FetchAnswered(Source{Broker: 3}, response, nil)
 	}
 	t.Error("the follower asks by its leader epoch again and again")
 }

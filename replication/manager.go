@@ -47,6 +47,9 @@ type Options struct {
 	FetchBackoff time.Duration
 	// Throttle limits the replication rate of selected partitions. Nil means no limit.
 	Throttle Throttle
+	// CatchUpGently reports whether replicas that lack committed records copy them in short steps with rests between
+	// (barnabas.catch.up.gently). Nil means at full speed.
+	CatchUpGently func() bool
 
 	// If NoBackground is true, the manager starts no goroutines, and a simulation calls the methods in steps.go instead.
 	NoBackground bool

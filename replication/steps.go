@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -19,21 +20,29 @@ func (m *Manager) NextISRRequest() *ISRRequest {
 	return r
 }
 
-// Sources returns, in ascending order, the brokers from which this broker fetches or has fetched partitions.
-func (m *Manager) Sources() []int32 {
+// Sources returns the fetchers that this broker has started, by ascending broker, and each main fetcher first.
+func (m *Manager) Sources() []Source {
 	m.fetchers.mu.Lock()
 	defer m.fetchers.mu.Unlock()
-	sources := make([]int32, 0, len(m.fetchers.byBroker))
-	for id := range m.fetchers.byBroker {
-		sources = append(sources, id)
+	sources := make([]Source, 0, len(m.fetchers.bySource))
+	for source := range m.fetchers.bySource {
+		sources = append(sources, source)
 	}
-	slices.Sort(sources)
+	slices.SortFunc(sources, func(a, b Source) int {
+		switch {
+		case a.Broker != b.Broker || a == b:
+			return cmp.Compare(a.Broker, b.Broker)
+		case a.CatchUp:
+			return 1
+		}
+		return -1
+	})
 	return sources
 }
 
 // NextFetch returns the request to send to a source broker now. If there is none, until is the time at which to call
 // again, and a zero time means after the next change. An error means that the connection could not be opened.
-func (m *Manager) NextFetch(source int32) (r *kmsg.FetchRequest, until time.Time, err error) {
+func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Time, err error) {
 	f := m.fetcherOf(source)
 	if r, until = f.next(m.opts.Now()); r == nil {
 		return nil, until, nil
@@ -44,8 +53,9 @@ func (m *Manager) NextFetch(source int32) (r *kmsg.FetchRequest, until time.Time
 	return r, until, nil
 }
 
-// FetchAnswered processes the response to the request, or its error. It returns when to call NextFetch.
-func (m *Manager) FetchAnswered(source int32, response *kmsg.FetchResponse, err error) (at time.Time) {
+// FetchAnswered processes the response to the request, or its error. It returns when to call NextFetch. The other source
+// with the same broker may have a request afterwards.
+func (m *Manager) FetchAnswered(source Source, response *kmsg.FetchResponse, err error) (at time.Time) {
 	f := m.fetcherOf(source)
 	if err == nil {
 		err = f.answered(context.Background(), response)
@@ -56,8 +66,8 @@ func (m *Manager) FetchAnswered(source int32, response *kmsg.FetchResponse, err 
 	return m.opts.Now()
 }
 
-func (m *Manager) fetcherOf(source int32) *fetcher {
+func (m *Manager) fetcherOf(source Source) *fetcher {
 	m.fetchers.mu.Lock()
 	defer m.fetchers.mu.Unlock()
-	return m.fetchers.byBroker[source]
+	return m.fetchers.bySource[source]
 }

@@ -47,9 +47,9 @@ bench-image: image ## the container image's size, and its start beside Apache Ka
 bench-cluster: ## three brokers of ours beside three of Apache Kafka's: replication, failover, an idle cluster
 	go run ./tests/bench -cluster -brokers apache-3.9.2,barnabas -rounds 2 $(BENCH_FLAGS)
 
-bench-grow: ## a fourth broker gets its share under load, at full speed and with --rate 50MB: its bytes, and what producers notice
+bench-grow: ## a fourth broker gets its share under load, without a limit and with --rate 20MB: its bytes, and what producers notice
 	go run ./tests/bench -cluster -only grow -brokers barnabas -fill 1 $(BENCH_FLAGS)
-	go run ./tests/bench -cluster -only grow -brokers barnabas -fill 1 -rate 50MB $(BENCH_FLAGS)
+	go run ./tests/bench -cluster -only grow -brokers barnabas -fill 1 -rate 20MB $(BENCH_FLAGS)
 
 bench-refill: ## one of three brokers with 3 GB is emptied under load: the time until it is in sync, beside Apache Kafka and a plain copy
 	go run ./tests/bench -cluster -only refill -brokers apache-3.9.2,barnabas -fill 3 $(BENCH_FLAGS)

@@ -158,6 +158,7 @@ type Replication struct {
 	LeaderThrottledRate             int64         `key:"leader.replication.throttled.rate"`              // can only be set dynamically
 	FollowerThrottledRate           int64         `key:"follower.replication.throttled.rate"`            // can only be set dynamically
 	ReassignmentRate                int64         `key:"barnabas.reassignment.bytes.per.second"`         // dynamic; 0: no limit
+	CatchUpGently                   bool          `key:"barnabas.catch.up.gently"`                       // dynamic
 	Balance                         string        `key:"barnabas.balance"`                               // dynamic
 	ReplaceAfter                    time.Duration `key:"barnabas.balance.replace.after.ms"`              // dynamic
 	AlterLogDirsThreads             int           `key:"num.replica.alter.log.dirs.threads"`             // 0: one per log directory

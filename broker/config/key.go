@@ -51,9 +51,10 @@ const (
 	ReleaseOwned                // Barnabas's own
 )
 
-var releaseNames = []string{"", "3.9", "4.x", "old", "ours"}
+//go:generate go test -run TestKeysAreThoseOfTheDataFile -update-keys
 
-// Key is one row of the table: the properties of one configuration key. keys.json declares them.
+// Key is one row of the table: the properties of one configuration key. keys.json declares them, and keys_gen.go
+// is generated from it.
 type Key struct {
 	Name       string
 	Type       kmsg.ConfigType
@@ -94,7 +95,7 @@ const (
 )
 
 // Keys returns the table of a scope, sorted by name. It must not be written to.
-func Keys(s Scope) []*Key { return tables()[s] }
+func Keys(s Scope) []*Key { return tables[s] }
 
 // Lookup finds a key of a scope by its exact name, or returns nil.
 func Lookup(s Scope, name string) *Key {

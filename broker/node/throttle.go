@@ -29,9 +29,9 @@ type copyThrottle struct {
 	replicas string                          // the name of the topic setting that lists the throttled replicas
 	rate     func(*config.Replication) int64 // bytes per second
 	measure  *quota.Copying
-	// reassigned is true if barnabas.reassignment.bytes.per.second applies too. That limit applies to every replica that a
+	// reassigned is not nil if barnabas.reassignment.bytes.per.second applies too. That limit applies to every replica that a
 	// reassignment adds. It needs no lists of throttled replicas, which an interrupted admin command would leave behind.
-	reassigned bool
+	reassigned *quota.Even
 }
 
 // SendingThrottle returns the limit on the traffic from this broker to followers.
@@ -42,7 +42,7 @@ func SendingThrottle(c *request.Context) replication.Throttle {
 // CopyingThrottle returns the limit on the traffic that this broker copies as a follower.
 func CopyingThrottle(c *request.Context) replication.Throttle {
 	t := newThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
-	t.reassigned = true
+	t.reassigned = new(quota.Even)
 	return t
 }
 
@@ -51,34 +51,43 @@ func newThrottle(c *request.Context, replicas string, rate func(*config.Replicat
 	return &copyThrottle{c: c, replicas: replicas, rate: rate, measure: quota.NewCopying(q.ReplicationWindowCount, q.ReplicationWindowSize)}
 }
 
-// bytesPerSecond returns the rate limit for a partition, math.MaxInt64 if it is not throttled.
+// bytesPerSecond returns the rate limit of KIP-73 for a partition, math.MaxInt64 if it is not throttled.
 func (t *copyThrottle) bytesPerSecond(tp protocol.TopicPartition) int64 {
-	settings := &t.c.Config().Broker().Replication
-	rate := t.rate(settings)
+	rate := t.rate(&t.c.Config().Broker().Replication)
 	if rate != math.MaxInt64 && !isListed(t.c.Image().Config(metadata.TopicResource, tp.Topic)[t.replicas], tp.Partition, t.c.NodeID) {
 		rate = math.MaxInt64
-	}
-	if t.reassigned && settings.ReassignmentRate > 0 {
-		if p := t.c.Image().Partition(tp); p != nil && slices.Contains(p.Adding, t.c.NodeID) {
-			rate = min(rate, settings.ReassignmentRate)
-		}
 	}
 	return rate
 }
 
-// Wait implements replication.Throttle.
-func (t *copyThrottle) Wait(tp protocol.TopicPartition, now time.Time) time.Duration {
-	rate := t.bytesPerSecond(tp)
-	if rate == math.MaxInt64 {
-		return 0
+// reassignmentRate returns barnabas.reassignment.bytes.per.second if it applies to a partition, and otherwise 0.
+func (t *copyThrottle) reassignmentRate(tp protocol.TopicPartition) int64 {
+	if rate := t.c.Config().Broker().Replication.ReassignmentRate; t.reassigned != nil && rate > 0 {
+		if p := t.c.Image().Partition(tp); p != nil && slices.Contains(p.Adding, t.c.NodeID) {
+			return rate
+		}
 	}
-	return t.measure.Wait(rate, now)
+	return 0
+}
+
+// Wait implements replication.Throttle.
+func (t *copyThrottle) Wait(tp protocol.TopicPartition, now time.Time) (wait time.Duration) {
+	if rate := t.bytesPerSecond(tp); rate != math.MaxInt64 {
+		wait = t.measure.Wait(rate, now)
+	}
+	if rate := t.reassignmentRate(tp); rate > 0 {
+		wait = max(wait, t.reassigned.Wait(rate, now))
+	}
+	return wait
 }
 
 // Record implements replication.Throttle.
 func (t *copyThrottle) Record(tp protocol.TopicPartition, bytes int64, now time.Time) {
 	if bytes > 0 && t.bytesPerSecond(tp) != math.MaxInt64 {
 		t.measure.Record(bytes, now)
+	}
+	if rate := t.reassignmentRate(tp); rate > 0 {
+		t.reassigned.Record(bytes, rate, now)
 	}
 }
 

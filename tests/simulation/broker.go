@@ -44,9 +44,9 @@ type broker struct {
 	epoch       int64 // of its registration
 	subscribed  bool  // the replicas follow the metadata
 	serving     bool
-	sources     map[int32]*source
-	connections map[int32]*connection // to the sources
-	fetches     []*followerFetch      // that wait for records
+	sources     map[replication.Source]*source
+	connected   *connection      // the one that a fetcher has just opened, until its source takes it
+	fetches     []*followerFetch // that wait for records
 	askingISR   bool
 }
 
@@ -75,7 +75,7 @@ func (b *broker) start() {
 	}
 	b.host = host{world: b.world, index: b.index, life: b.life + 1, up: true, settle: b.afterEvent}
 	b.waiting, b.controls, b.subscribed, b.serving, b.askingISR = nil, false, false, false, false
-	b.sources, b.connections, b.fetches = map[int32]*source{}, map[int32]*connection{}, nil
+	b.sources, b.connected, b.fetches = map[replication.Source]*source{}, nil, nil
 	b.ailed, b.needsRepair, b.disk.troubles.active = false, false, nil
 	b.learned = b.stored - b.world.rand.IntN(min(b.stored+1, 5)) // the rest comes from the leader
 	b.incarnation = c.newID()

@@ -35,6 +35,7 @@ type Cluster struct {
 	topics   int    // how often the topic has been deleted
 	ids      uint64 // given out
 	sessions int32  // fetch sessions, the same
+	catchUps int    // requests of catch-up fetchers
 }
 
 const (
@@ -53,6 +54,7 @@ type Result struct {
 	Time      time.Duration // that passed in the simulation
 	Committed int           // records
 	Elections int
+	CatchUps  int            // requests of catch-up fetchers
 	Faults    map[string]int // by kind
 }
 
@@ -61,7 +63,7 @@ func Run(seed uint64, trace func(line string)) (result Result) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 14)), trace: trace}
 	c := newCluster(w)
 	defer func() {
-		result = Result{Seed: seed, Digest: w.digest, Events: w.count, Time: w.now, Faults: c.faults.made, Elections: c.checker.elections}
+		result = Result{Seed: seed, Digest: w.digest, Events: w.count, Time: w.now, Faults: c.faults.made, Elections: c.checker.elections, CatchUps: c.catchUps}
 		for _, h := range c.checker.histories {
 			result.Committed += len(h.committed)
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// source is a broker from which another one fetches.
+// source is the state of one fetcher.
 type source struct {
+	conn *connection
 	busy bool // a request is under way
 	turn int  // numbers the plans to fetch; the newest counts
 }
@@ -26,7 +27,7 @@ const (
 )
 
 // fetchFrom is the goroutine of one fetcher.
-func (b *broker) fetchFrom(id int32) {
+func (b *broker) fetchFrom(id replication.Source) {
 	s := b.sources[id]
 	if s == nil {
 		s = &source{}
@@ -37,6 +38,9 @@ func (b *broker) fetchFrom(id int32) {
 	}
 	s.turn++
 	r, until, err := b.replicas.NextFetch(id)
+	if b.connected != nil {
+		s.conn, b.connected = b.connected, nil
+	}
 	if r == nil || err != nil {
 		if !until.IsZero() {
 			turn := s.turn
@@ -49,8 +53,10 @@ func (b *broker) fetchFrom(id int32) {
 		return
 	}
 	s.busy = true
-	leader := b.cluster.broker(id)
-	conn := b.connections[id]
+	if id.CatchUp {
+		b.cluster.catchUps++
+	}
+	leader, conn := b.cluster.broker(id.Broker), s.conn
 	call(b.cluster.network, &b.host, &leader.host, time.Duration(r.MaxWaitMillis)*time.Millisecond+fetchTimeout, func(reply func(*kmsg.FetchResponse)) {
 		leader.serveFollower(conn, r, reply)
 	}, func(response *kmsg.FetchResponse, err error) {
@@ -59,6 +65,9 @@ func (b *broker) fetchFrom(id int32) {
 			s.busy = false
 			b.fetchFrom(id)
 		})
+		if other := (replication.Source{Broker: id.Broker, CatchUp: !id.CatchUp}); slices.Contains(b.replicas.Sources(), other) {
+			b.fetchFrom(other) // it may have been given partitions
+		}
 	})
 }
 
@@ -84,9 +93,8 @@ func (b *broker) connect(_ context.Context, id int32) (replication.LeaderConnect
 	if !to.up || !to.serving || !b.cluster.network.connected(&b.host, &to.host) {
 		return nil, errNoAnswer
 	}
-	c := &connection{from: b, to: to, life: to.life}
-	b.connections[id] = c
-	return c, nil
+	b.connected = &connection{from: b, to: to, life: to.life}
+	return b.connected, nil
 }
 
 func (c *connection) Close() error { c.closed = true; return nil }

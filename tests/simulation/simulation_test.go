@@ -41,11 +41,13 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 			t.Errorf("%s\n%s\ngo test ./tests/simulation -run Promises -seed %d tells all of it", r.Violation, lastLines(t, seed), seed)
 		}
 		total.Events, total.Time, total.Committed, total.Elections = total.Events+r.Events, total.Time+r.Time, total.Committed+r.Committed, total.Elections+r.Elections
+		total.CatchUps += r.CatchUps
 		for kind, count := range r.Faults {
 			total.Faults[kind] += count
 		}
 	}
-	t.Logf("%v simulated, %d events, %d records committed, %d elections, faults: %v", total.Time, total.Events, total.Committed, total.Elections, total.Faults)
+	t.Logf("%v simulated, %d events, %d records committed, %d elections, %d catch-up fetches, faults: %v",
+		total.Time, total.Events, total.Committed, total.Elections, total.CatchUps, total.Faults)
 }
 
 // lastLines runs a history again and returns the end of what it tells.

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	_ "embed"
 	"encoding/json"
+	"flag"
 	"fmt"
+	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -41,69 +44,78 @@ type declaration struct {
 	Note    string
 }
 
-// tables has the keys of each scope.
-var tables = sync.OnceValue(func() [ScopeClientMetrics + 1][]*Key {
-	t, err := parseKeys(keysFile)
+var updateKeys = flag.Bool("update-keys", false, "write keys_gen.go from keys.json")
+
+// The program has its keys as static data, since decoding keys.json would cost each start several milliseconds.
+func TestKeysAreThoseOfTheDataFile(t *testing.T) {
+	declared, err := parseKeys(keysFile)
 	if err != nil {
-		panic("config: keys.json: " + err.Error())
+		t.Fatal(err)
 	}
-	return t
-})
+	if *updateKeys {
+		if err := os.WriteFile("keys_gen.go", keysSource(declared), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if !reflect.DeepEqual(declared, tables) {
+		t.Fatal("keys_gen.go is stale; run: go generate ./broker/config")
+	}
+}
+
+// keysSource returns the text of keys_gen.go.
+func keysSource(declared [ScopeClientMetrics + 1][]*Key) []byte {
+	text := []byte("// Code generated from keys.json by go generate. DO NOT EDIT.\n\npackage config\n\n" +
+		"// tables has the keys of each scope.\nvar tables = [ScopeClientMetrics + 1][]*Key{\n")
+	for _, keys := range declared {
+		text = append(text, "\t{\n"...)
+		for _, k := range keys {
+			text = fmt.Appendf(text, "\t\t%s,\n", structLiteral(reflect.ValueOf(*k)))
+		}
+		text = append(text, "\t},\n"...)
+	}
+	return append(text, "}\n"...)
+}
+
+// structLiteral returns the fields of a struct that are not zero, in Go's syntax and between braces.
+func structLiteral(v reflect.Value) string {
+	var fields []string
+	for i := range v.NumField() {
+		value := strings.NewReplacer("[]config.synonym", "[]synonym", "config.synonym{name:", "{name: ", " factor:", " factor: ").Replace(fmt.Sprintf("%#v", v.Field(i)))
+		if v.Field(i).Kind() == reflect.Struct {
+			value = v.Field(i).Type().Name() + structLiteral(v.Field(i))
+		}
+		if !v.Field(i).IsZero() {
+			fields = append(fields, v.Type().Field(i).Name+": "+value)
+		}
+	}
+	return "{" + strings.Join(fields, ", ") + "}"
+}
+
+var releaseNames = []string{"", "3.9", "4.x", "old", "ours"}
 
 // scopeLists are the names of the lists in keysFile, by scope.
 var scopeLists = []string{"broker", "topic", "group", "clientMetrics"}
 
-// parseKeys decodes one declaration at a time. Every start of the program runs it, and decoding the file as one value would
-// leave 800 KB of garbage.
 func parseKeys(data []byte) (t [ScopeClientMetrics + 1][]*Key, err error) {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
-	if err := expect(d, '{'); err != nil {
+	var lists map[string][]declaration
+	if err := d.Decode(&lists); err != nil {
 		return t, err
 	}
-	for d.More() {
-		token, err := d.Token()
-		if err != nil {
-			return t, err
-		}
-		name, _ := token.(string)
+	for name, list := range lists {
 		scope := slices.Index(scopeLists, name)
 		if scope < 0 {
 			return t, fmt.Errorf("the list %q is unknown", name)
 		}
-		if t[scope], err = parseKeyList(d); err != nil {
-			return t, err
+		for _, declared := range list {
+			k, err := declared.key()
+			if err != nil {
+				return t, fmt.Errorf("%s: %w", declared.Name, err)
+			}
+			t[scope] = append(t[scope], k)
 		}
 	}
-	return t, expect(d, '}')
-}
-
-func parseKeyList(d *json.Decoder) (keys []*Key, err error) {
-	if err := expect(d, '['); err != nil {
-		return nil, err
-	}
-	var declared declaration
-	for d.More() {
-		declared = declaration{}
-		if err := d.Decode(&declared); err != nil {
-			return nil, err
-		}
-		k, err := declared.key()
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", declared.Name, err)
-		}
-		keys = append(keys, k)
-	}
-	return keys, expect(d, ']')
-}
-
-// expect reads the next token, which must be the given bracket or brace.
-func expect(d *json.Decoder, want json.Delim) error {
-	token, err := d.Token()
-	if err == nil && token != want {
-		err = fmt.Errorf("expected %v, found %v", want, token)
-	}
-	return err
+	return t, nil
 }
 
 func (d *declaration) key() (*Key, error) {

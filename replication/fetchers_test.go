@@ -1,0 +1,96 @@
+package replication
+
+import (
+	"context"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// steppedFollower is broker 2, which follows broker 1 one step at a time. Its leader keeps no sessions, so each request
+// names all partitions of its fetcher.
+type steppedFollower struct {
+	*Manager
+	t *testing.T
+}
+
+var mainSource, catchUpSource = Source{Broker: 1}, Source{Broker: 1, CatchUp: true}
+
+func newSteppedFollower(t *testing.T) steppedFollower {
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 2, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := NewManager(Options{BrokerID: 2, Logs: logs, NoBackground: true, Connect: func(context.Context, int32) (LeaderConnection, error) {
+		return rangeConnection{}, nil
+	}})
+	t.Cleanup(func() {
+		m.Close()
+		logs.Close(context.Background())
+	})
+	mustApply(t, m, command(1, 2, 0, 0, 1))
+	return steppedFollower{m, t}
+}
+
+// asks checks at which offset a fetcher asks for the partition; -1 means not at all.
+func (f steppedFollower) asks(source Source, want int64) {
+	f.t.Helper()
+	if f.fetcherOf(source) == nil {
+		f.t.Fatalf("there is no fetcher %+v", source)
+	}
+	r, _, err := f.NextFetch(source)
+	got := int64(-1)
+	if r != nil && len(r.Topics) > 0 {
+		got = r.Topics[0].Partitions[0].FetchOffset
+	}
+	if err != nil || got != want {
+		f.t.Fatalf("%+v asks for offset %d, not %d: %v", source, got, want, err)
+	}
+}
+
+// gets answers a fetcher with the record at an offset.
+func (f steppedFollower) gets(source Source, offset, highWatermark int64) {
+	response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	answer.RecordBatches, answer.HighWatermark = testBatch(f.t, "a"), highWatermark
+	protocol.SetBatchOffset(answer.RecordBatches, offset, 0)
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
+	response.Topics = append(response.Topics, topic)
+	f.FetchAnswered(source, response, nil)
+}
+
+func TestReplicaThatIsBehindHasAnotherFetcher(t *testing.T) {
+	f := newSteppedFollower(t)
+	f.asks(mainSource, 0)
+	f.gets(mainSource, 0, 1)
+	f.asks(mainSource, 1)
+	f.gets(mainSource, 1, 4)
+
+	f.asks(catchUpSource, 2)
+	f.asks(mainSource, -1)
+	mustApply(t, f.Manager, command(1, 2, 0, 1, 1, 3)) // another ISR must not take it from a fetcher that waits for a response
+	f.asks(mainSource, -1)
+	f.gets(catchUpSource, 2, 4)
+	f.asks(catchUpSource, 3)
+	f.gets(catchUpSource, 3, 4)
+
+	f.asks(catchUpSource, -1)
+	f.asks(mainSource, 4)
+	f.gets(mainSource, 4, 10) // it stays for the rest of the epoch
+	f.asks(catchUpSource, -1)
+	f.asks(mainSource, 5)
+}
+
+func TestLateResponseOfTheCatchUpFetcherChangesNothing(t *testing.T) {
+	f := newSteppedFollower(t)
+	f.asks(mainSource, 0)
+	f.gets(mainSource, 0, 2)
+	f.asks(catchUpSource, 1)
+	mustApply(t, f.Manager, command(3, 2, 1, 1, 3))
+	mustApply(t, f.Manager, command(1, 2, 2, 2, 1))
+	f.gets(catchUpSource, 1, 2)
+	f.asks(catchUpSource, -1)
+	f.asks(Source{Broker: 3}, -1)
+	f.asks(mainSource, 1)
+}
