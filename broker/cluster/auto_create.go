@@ -39,7 +39,7 @@ func (h *Handlers) autoCreate(ctx context.Context, names []string) map[string]pr
 	for _, res := range results {
 		switch code := request.CodeOf(res.Err); code {
 		case protocol.None, protocol.ErrTopicAlreadyExists:
-		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException:
+		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed:
 			failed[res.Name] = code
 		default:
 			h.Logger.Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)

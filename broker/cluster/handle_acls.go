@@ -100,7 +100,7 @@ func (h *Handlers) HandleCreateACLs(r *server.Request) {
 		}
 	}
 	if len(valid) > 0 {
-		results, err := h.Metadata.CreateACLs(r.Context(), valid)
+		results, err := h.Metadata.CreateACLs(commandContext(r), valid)
 		for n, i := range at {
 			if errs[i] = err; err == nil {
 				errs[i] = results[n]
@@ -168,7 +168,7 @@ func (h *Handlers) HandleDeleteACLs(r *server.Request) {
 			filters[i].PatternType = acl.Literal
 		}
 	}
-	results, err := h.Metadata.DeleteACLs(r.Context(), filters)
+	results, err := h.Metadata.DeleteACLs(commandContext(r), filters)
 	if err != nil {
 		fail(err)
 		return

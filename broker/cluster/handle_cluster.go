@@ -280,7 +280,7 @@ func (h *Handlers) HandleElectLeaders(r *server.Request) {
 	// store returns, so a timeout of 0 is accepted, as by Apache Kafka with ZooKeeper. Apache Kafka with KRaft rejects 0.
 	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
 	if req.TimeoutMillis <= 0 {
-		ctx = r.Context()
+		ctx = commandContext(r)
 	}
 	defer cancel()
 	results, err := h.Metadata.ElectLeaders(ctx, c)
@@ -442,7 +442,7 @@ func (h *Handlers) HandleUpdateFeatures(r *server.Request) {
 		at[up.Name] = len(updates)
 		updates = append(updates, up)
 	}
-	results, err := h.Metadata.UpdateFeatures(r.Context(), updates, r.Version >= 1 && req.ValidateOnly)
+	results, err := h.Metadata.UpdateFeatures(commandContext(r), updates, r.Version >= 1 && req.ValidateOnly)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	}

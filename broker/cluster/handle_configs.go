@@ -219,7 +219,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 		// Answer as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
 		failed = protocol.ErrUnknownServerError
 	case len(c.Alterations) > 0:
-		results, failed = h.Metadata.IncrementalAlterConfigs(r.Context(), c)
+		results, failed = h.Metadata.IncrementalAlterConfigs(commandContext(r), c)
 	}
 	alterError := alterErrors(results, failed)
 	for i, asked := range req.Resources {
@@ -290,7 +290,7 @@ func (h *Handlers) HandleAlterConfigs(r *server.Request) {
 	var results []metadata.ConfigResult
 	var failed error
 	if len(c.Replacements) > 0 {
-		results, failed = h.Metadata.AlterConfigs(r.Context(), c)
+		results, failed = h.Metadata.AlterConfigs(commandContext(r), c)
 	}
 	alterError := alterErrors(results, failed)
 	for i, asked := range req.Resources {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 	"strings"
@@ -23,6 +24,22 @@ const noTimestamp = -1
 // mayUseTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token.
 func mayUseTokens(r *server.Request) bool {
 	return r.Session.TokenID == "" && r.Session.Authenticated
+}
+
+// tokenIssuer is implemented by a store whose controllers choose the ids and times of tokens, as those of Apache Kafka do.
+// They cannot see how a client has logged in, so the handlers make all their checks before they forward a request.
+type tokenIssuer interface {
+	Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error)
+}
+
+// forwardToken sends a copy of a request to the controller. It uses the newest version, whose answer has all fields.
+func forwardToken[Response kmsg.Response](issuer tokenIssuer, r *server.Request, copied kmsg.Request) (resp Response, err error) {
+	copied.SetVersion(copied.MaxVersion())
+	answer, err := issuer.Forward(commandContext(r), copied)
+	if err != nil {
+		return resp, err
+	}
+	return answer.(Response), nil
 }
 
 // CloseTokenSessions closes the connections that were authenticated by one of the tokens.
@@ -89,7 +106,7 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 		fail(protocol.ErrPolicyViolation, 0)
 		return
 	}
-	if err := h.Metadata.CreateDelegationToken(r.Context(), t); err != nil {
+	if err := h.createToken(r, *req, &t); err != nil {
 		fail(err, 0)
 		return
 	}
@@ -103,6 +120,28 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 	resp.TokenID, resp.HMAC = t.ID, h.opts.Tokens.HMAC(t.ID)
 	h.Logger.Info("created a delegation token", "token", t.ID, "owner", t.Owner, "requester", t.Requester)
 	r.Reply(resp)
+}
+
+// createToken stores a new token. If the controller chooses its id and times, createToken writes them to t.
+func (h *Handlers) createToken(r *server.Request, req kmsg.CreateDelegationTokenRequest, t *metadata.DelegationToken) error {
+	issuer, ok := h.servingStore().(tokenIssuer)
+	if !ok {
+		return h.Metadata.CreateDelegationToken(r.Context(), *t)
+	}
+	made, err := forwardToken[*kmsg.CreateDelegationTokenResponse](issuer, r, &req)
+	if err != nil {
+		return err
+	}
+	t.ID, t.IssueTimestampMs, t.ExpiryTimestampMs, t.MaxTimestampMs = made.TokenID, made.IssueTimestamp, made.ExpiryTimestamp, made.MaxTimestamp
+	return errorOfCode(made.ErrorCode)
+}
+
+// errorOfCode returns nil for code 0.
+func errorOfCode(code int16) error {
+	if code == 0 {
+		return nil
+	}
+	return protocol.ErrorCode(code)
 }
 
 const (
@@ -160,7 +199,15 @@ func (h *Handlers) HandleRenewDelegationToken(r *server.Request) {
 	if t != nil && security.TokenExpired(t, now) {
 		err = protocol.ErrDelegationTokenExpired
 	}
-	if err == nil {
+	switch issuer, forwards := h.servingStore().(tokenIssuer); {
+	case err != nil:
+	case forwards:
+		var renewed *kmsg.RenewDelegationTokenResponse
+		if renewed, err = forwardToken[*kmsg.RenewDelegationTokenResponse](issuer, r, &kmsg.RenewDelegationTokenRequest{
+			HMAC: req.HMAC, RenewTimeMillis: req.RenewTimeMillis}); err == nil {
+			resp.ExpiryTimestamp, err = renewed.ExpiryTimestamp, errorOfCode(renewed.ErrorCode)
+		}
+	default:
 		period := h.opts.Tokens.ExpiryTime.Milliseconds()
 		if req.RenewTimeMillis > 0 {
 			period = min(period, req.RenewTimeMillis)
@@ -183,8 +230,14 @@ func (h *Handlers) HandleExpireDelegationToken(r *server.Request) {
 	}
 	now := h.Clock.Now().UnixMilli()
 	t, err := h.ownToken(r, req.HMAC)
-	switch {
+	switch issuer, forwards := h.servingStore().(tokenIssuer); {
 	case err != nil:
+	case forwards:
+		var expired *kmsg.ExpireDelegationTokenResponse
+		if expired, err = forwardToken[*kmsg.ExpireDelegationTokenResponse](issuer, r, &kmsg.ExpireDelegationTokenRequest{
+			HMAC: req.HMAC, ExpiryPeriodMillis: req.ExpiryPeriodMillis}); err == nil {
+			resp.ExpiryTimestamp, err = expired.ExpiryTimestamp, errorOfCode(expired.ErrorCode)
+		}
 	case req.ExpiryPeriodMillis < 0:
 		if err = h.Metadata.RemoveDelegationToken(r.Context(), t.ID); err == nil {
 			resp.ExpiryTimestamp = now

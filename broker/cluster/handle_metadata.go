@@ -205,7 +205,7 @@ func (h *Handlers) createOnDemand(r *server.Request, names []string) map[string]
 		names = nil
 	}
 	if len(names) > 0 {
-		maps.Copy(refused, h.autoCreate(r.Context(), names))
+		maps.Copy(refused, h.autoCreate(commandContext(r), names))
 	}
 	unmade := 0
 	for name, partitions := range spent {

@@ -102,7 +102,7 @@ func (h *Handlers) HandleUnregisterBroker(r *server.Request) {
 	case req.BrokerID == h.NodeID:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
 	default:
-		if err = h.Metadata.UnregisterBroker(r.Context(), req.BrokerID); err == nil {
+		if err = h.Metadata.UnregisterBroker(commandContext(r), req.BrokerID); err == nil {
 			err = forgetDrained(r.Context(), h.Metadata, req.BrokerID)
 		}
 	}
@@ -152,7 +152,7 @@ func (h *Handlers) HandleRemoveRaftVoter(r *server.Request) {
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Remove voter request didn't include a valid voter")
 	default:
-		err = store.RemoveVoter(r.Context(), req.VoterID, req.VoterDirectoryID)
+		err = store.RemoveVoter(commandContext(r), req.VoterID, req.VoterDirectoryID)
 	}
 	resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	r.Reply(resp)
@@ -168,13 +168,13 @@ type controllerRegistry interface {
 func (h *Handlers) HandleUnregisterController(r *server.Request) {
 	req := r.Msg.(*kmsg.UnregisterControllerRequest)
 	resp := kmsg.NewPtrUnregisterControllerResponse()
-	registry, isRegistered := h.Metadata.(controllerRegistry)
+	registry, isRegistered := h.servingStore().(controllerRegistry)
 	var err error
 	switch {
 	case !h.Authorize(r, acl.Alter, acl.Cluster()):
 		err = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", *request.DefaultMessage(protocol.ErrClusterAuthorizationFailed))
 	case isRegistered:
-		err = registry.UnregisterController(r.Context(), req.ControllerID)
+		err = registry.UnregisterController(commandContext(r), req.ControllerID)
 	case req.ControllerID == h.Image().ControllerID():
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Controller %d is the active controller.", req.ControllerID)
 	default:

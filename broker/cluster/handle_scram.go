@@ -98,7 +98,7 @@ func (h *Handlers) HandleAlterUserSCRAMCredentials(r *server.Request) {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		err = &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *unauthorized(acl.Alter)}
 	} else {
-		results, err = h.Metadata.AlterUserScramCredentials(r.Context(), deletions, upsertions)
+		results, err = h.Metadata.AlterUserScramCredentials(commandContext(r), deletions, upsertions)
 	}
 	if err != nil {
 		slices.Sort(users)

@@ -12,9 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// withTimeout returns a context for an administrative request with the timeout that the client has set.
+// commandContext returns the context for the metadata commands that a request asks for.
+func commandContext(r *server.Request) context.Context { return request.OnBehalfOf(r.Context(), r) }
+
+// withTimeout is like commandContext, with the timeout that the client has set.
 func (h *Handlers) withTimeout(r *server.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(r.Context(), time.Duration(timeoutMs)*time.Millisecond)
+	return context.WithTimeout(commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
 }
 
 // HandleCreateTopics, key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster

@@ -40,6 +40,15 @@ func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context:
 // Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.
 func (h *Handlers) Wait() { h.wg.Wait() }
 
+// servingStore returns the store that serves now, for methods that only some stores have. A broker under Apache Kafka's
+// controllers changes its store when they are replaced.
+func (h *Handlers) servingStore() metadata.Store {
+	if s, ok := h.Metadata.(interface{ Current() metadata.QuorumStore }); ok {
+		return s.Current()
+	}
+	return h.Metadata
+}
+
 // controllerID returns the broker that clients should use as the controller. In a cluster where every broker can serve
 // controller requests, it returns this broker: the client has just reached it, whereas any other broker might be down.
 func (h *Handlers) controllerID(image *metadata.Image) int32 {

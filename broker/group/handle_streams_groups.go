@@ -94,7 +94,7 @@ func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroup
 		faults = append(faults, "They cannot be created: the audit event cannot be written.")
 	}
 	if len(c.Topics) > 0 && len(faults) == 0 {
-		ctx, cancel := context.WithTimeout(h.Done, createTimeout)
+		ctx, cancel := context.WithTimeout(request.OnBehalfOf(h.Done, r), createTimeout)
 		defer cancel()
 		results, err := h.Metadata.CreateTopics(ctx, c)
 		if err != nil {

@@ -4,6 +4,8 @@
 // the active controller, which decides on them, and returns when the image shows their effects. Nothing is stored on disk:
 // every start reads the newest snapshot and the log after it.
 //
+// A command that a client has asked for is sent in the name of that client, so the controller authorizes it too.
+//
 // The type [replica] turns the bytes of the log into images and does no I/O. The type [quorum] finds the active controller
 // and keeps the connections to it.
 //

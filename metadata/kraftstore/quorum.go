@@ -16,6 +16,8 @@ import (
 // Conn carries requests to a controller, one at a time, in the highest version that both sides support.
 type Conn interface {
 	Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error)
+	// LowerVersion lowers the version of a request as Request does. It is for requests that travel inside another one.
+	LowerVersion(r kmsg.Request) error
 	Close() error
 }
 
@@ -245,7 +247,7 @@ func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response,
 		if err != nil {
 			continue
 		}
-		answer, err := c.Request(ctx, r)
+		answer, err := send(ctx, c, r)
 		if errors.Is(err, protocol.ErrUnsupportedVersion) {
 			q.release(c, true)
 			return nil, mayRepeat, err
@@ -267,6 +269,14 @@ func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response,
 func isInactive(answer kmsg.Response) bool {
 	const code = int16(protocol.ErrNotController)
 	switch r := answer.(type) {
+	case *kmsg.EnvelopeResponse:
+		return r.ErrorCode == code
+	case *kmsg.CreateDelegationTokenResponse:
+		return r.ErrorCode == code
+	case *kmsg.RenewDelegationTokenResponse:
+		return r.ErrorCode == code
+	case *kmsg.ExpireDelegationTokenResponse:
+		return r.ErrorCode == code
 	case *kmsg.CreateTopicsResponse:
 		return len(r.Topics) > 0 && r.Topics[0].ErrorCode == code
 	case *kmsg.DeleteTopicsResponse:

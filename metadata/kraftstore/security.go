@@ -130,8 +130,9 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 }
 
 // errTokens is returned for every change to a delegation token. Apache Kafka's controllers choose a token's id and
-// timestamps themselves, on behalf of the requesting client, whereas metadata.Store lets the caller choose them.
-var errTokens = protocol.Errorf(protocol.ErrUnsupportedVersion, "This broker cannot change delegation tokens under the controllers of Apache Kafka: ask a broker of Apache Kafka. Logins by token work.")
+// timestamps themselves, on behalf of the requesting client, whereas metadata.Store lets the caller choose them. Clients'
+// requests take [Store.Forward] instead.
+var errTokens = protocol.Errorf(protocol.ErrUnsupportedVersion, "The controllers of Apache Kafka change delegation tokens only at a client's request.")
 
 // CreateDelegationToken implements metadata.Store. It is not supported.
 func (s *Store) CreateDelegationToken(context.Context, metadata.DelegationToken) error {

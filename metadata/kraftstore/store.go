@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/metadata/origin"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -182,14 +183,22 @@ func (s *Store) catchUp(ctx context.Context) error {
 }
 
 // command sends a command of a client to the controller and returns its answer when the image shows its effects. The result
-// mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect.
+// mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect. If ctx has an
+// [origin.Client], the command is sent in the name of that client.
 func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	ctx, done, err := s.begin(ctx)
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
-	return s.ownCommand(ctx, r)
+	if client, ok := origin.Of(ctx); ok {
+		r = forwarded{r, client}
+	}
+	answer, mayRepeat, err = s.ownCommand(ctx, r)
+	if refused, ok := answer.(*kmsg.EnvelopeResponse); ok {
+		return nil, mayRepeat, envelopeError(refused)
+	}
+	return answer, mayRepeat, err
 }
 
 // begin waits for one of the maxCommands slots for client commands. The returned context ends after commandTimeout at the

@@ -105,6 +105,8 @@ func (c *conn) Close() error {
 	return nil
 }
 
+func (c *conn) LowerVersion(kmsg.Request) error { return nil }
+
 func (c *conn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	select {
 	case <-c.closed:

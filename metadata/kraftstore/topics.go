@@ -32,6 +32,9 @@ func inOrder[T any](items []T, name func(*T) string) []string {
 
 // CreateTopics implements metadata.Store.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
+	if len(in.Topics) == 0 { // all were refused: a client without rights must not use up the slots for commands
+		return nil, nil
+	}
 	r := kmsg.NewPtrCreateTopicsRequest()
 	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), timeoutOf(ctx), in.ValidateOnly
 	for _, t := range in.Topics {
@@ -64,16 +67,24 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		}
 		out := metadata.CreateTopicResult{Name: name, Err: errorOf(t.ErrorCode, t.ErrorMessage)}
 		switch now := s.Image().Topic(name); {
+		case out.Err == nil && t.ConfigErrorCode != 0 && now != nil:
+			// The controller hides the settings from this client. The caller decides whether to show them, as for DescribeConfigs.
+			out = s.createdTopic(now)
 		case out.Err == nil:
 			out.ID, out.Partitions, out.ReplicationFactor, out.Configs = t.TopicID, t.NumPartitions, t.ReplicationFactor, topicConfigs(t.Configs)
 		case mayRepeat && protocol.ErrorCode(t.ErrorCode) == protocol.ErrTopicAlreadyExists && before.Topic(name) == nil && now != nil:
 			// An earlier attempt created the topic.
-			out = metadata.CreateTopicResult{Name: name, ID: now.ID, Partitions: int32(len(now.Partitions)),
-				ReplicationFactor: int16(len(now.Partitions[0].Replicas)), Configs: s.Image().Config(metadata.TopicResource, name)}
+			out = s.createdTopic(now)
 		}
 		results = append(results, out)
 	}
 	return results, nil
+}
+
+// createdTopic returns the result for a topic that is in the image.
+func (s *Store) createdTopic(t *metadata.Topic) metadata.CreateTopicResult {
+	return metadata.CreateTopicResult{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions)),
+		ReplicationFactor: int16(len(t.Partitions[0].Replicas)), Configs: s.Image().Config(metadata.TopicResource, t.Name)}
 }
 
 // topicConfigs returns the settings that were set for the topic itself.
@@ -90,6 +101,9 @@ func topicConfigs(all []kmsg.CreateTopicsResponseTopicConfig) map[string]string 
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
+	if len(refs) == 0 { // as in CreateTopics
+		return nil, nil
+	}
 	r := kmsg.NewPtrDeleteTopicsRequest()
 	r.Version, r.TimeoutMillis = r.MaxVersion(), timeoutOf(ctx)
 	before := s.Image()
@@ -128,6 +142,9 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
+	if len(in.Topics) == 0 { // as in CreateTopics
+		return nil, nil
+	}
 	r := kmsg.NewPtrCreatePartitionsRequest()
 	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), timeoutOf(ctx), in.ValidateOnly
 	wanted := map[string]int32{}

@@ -104,6 +104,7 @@ func protect(t *testing.T) map[string]string {
 		"listener.name.controller.plain.sasl.jaas.config":  `org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node-secret" user_node="node-secret";`,
 		"authorizer.class.name":                            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users":                                      "User:node;User:ANONYMOUS",
+		"delegation.token.secret.key":                      "secret of the tests",
 	}
 	dir := t.TempDir()
 	for key, content := range map[string][]byte{"keystore": pair.Joined(), "truststore": ca.Certificate()} {
@@ -139,6 +140,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	}
 	c.WaitForISR("orders", 2, 1)
 	c.checkGroups(c.Brokers[1].Addr)
+	logins := c.addLogins()
 	if err := c.Brokers[2].Start(); err != nil {
 		t.Fatal(err, c.Logs())
 	}
@@ -146,6 +148,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.elect("orders", 0, 2)
 	c.Produce("orders", 2, "together again")
 	c.commitAndTransact("together again")
+	c.checkForwarding(logins)
 
 	c.Brokers[2].Kill()
 	c.WaitForLeader("orders", 0, func(id int32) bool { return id == 1 })

@@ -1,0 +1,103 @@
+package kraftstore
+
+import (
+	"context"
+	"encoding/binary"
+	"net/netip"
+
+	"github.com/barnabas-broker/barnabas/metadata/origin"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A client's command travels to the controller in an Envelope (KIP-590), with the client's principal and address. Apache
+// Kafka's brokers leave the authorization of these commands to the controllers, so a cluster may have rules that only the
+// controllers know. A command that arrived under the broker's principal would bypass them, and would use up the broker's
+// controller_mutation_rate instead of the client's.
+
+// forwarded is a request that [send] puts into an Envelope.
+type forwarded struct {
+	kmsg.Request
+	client origin.Client
+}
+
+// Forward sends a client's request to the controller as it is, in the version that is set, and returns the answer when the
+// image shows its effects. It is for delegation tokens, whose ids and times the controller chooses. The context must have an
+// [origin.Client]. If the controller changes during the request, the request may be carried out twice.
+func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+	if _, ok := origin.Of(ctx); !ok {
+		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "A request without a client cannot be forwarded.")
+	}
+	answer, _, err := s.command(ctx, r)
+	return answer, err
+}
+
+// send sends a request on a connection. The answer to a forwarded request is the one inside the Envelope, or the
+// EnvelopeResponse itself if the controller has refused the Envelope.
+func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
+	f, ok := r.(forwarded)
+	if !ok {
+		return c.Request(ctx, r)
+	}
+	if err := c.LowerVersion(f.Request); err != nil {
+		return nil, err
+	}
+	answer, err := c.Request(ctx, f.envelope())
+	if err != nil {
+		return nil, err
+	}
+	envelope := answer.(*kmsg.EnvelopeResponse)
+	if envelope.ErrorCode != 0 {
+		return envelope, nil
+	}
+	return f.open(envelope.ResponseData)
+}
+
+// envelope encodes the request and its client.
+func (f forwarded) envelope() *kmsg.EnvelopeRequest {
+	e := kmsg.NewPtrEnvelopeRequest()
+	e.RequestData = kmsg.NewRequestFormatter(kmsg.FormatterClientID(f.client.ID)).AppendRequest(nil, f.Request, 0)[4:] // without the size
+
+	// DefaultPrincipalData: version 0, two compact strings, tokenAuthenticated, no tags.
+	e.RequestPrincipal = []byte{0, 0}
+	for _, text := range []string{f.client.PrincipalType, f.client.PrincipalName} {
+		e.RequestPrincipal = append(binary.AppendUvarint(e.RequestPrincipal, uint64(len(text))+1), text...)
+	}
+	byToken := byte(0)
+	if f.client.ByToken {
+		byToken = 1
+	}
+	e.RequestPrincipal = append(e.RequestPrincipal, byToken, 0)
+
+	host := f.client.Host.Unmap()
+	if !host.IsValid() { // the controller refuses an Envelope without an address
+		host = netip.IPv4Unspecified()
+	}
+	e.ClientHostAddress = host.AsSlice()
+	return e
+}
+
+// open decodes the response in an Envelope.
+func (f forwarded) open(data []byte) (kmsg.Response, error) {
+	answer := f.ResponseKind()
+	answer.SetVersion(f.GetVersion())
+	header := 4 // the correlation id
+	if answer.IsFlexible() {
+		header++ // the number of tags
+	}
+	if len(data) < header || answer.IsFlexible() && data[4] != 0 {
+		return nil, errAnswer
+	}
+	if _, err := schema.CheckResponse(f.Key(), f.GetVersion(), data[header:]); err != nil {
+		return nil, err
+	}
+	return answer, answer.ReadFrom(data[header:])
+}
+
+// envelopeError returns the error for an Envelope that the controller has refused. That is a fault of the cluster's
+// configuration, so the client does not get the controller's code: CLUSTER_AUTHORIZATION_FAILED would be about the broker.
+func envelopeError(e *kmsg.EnvelopeResponse) error {
+	return protocol.Errorf(protocol.ErrUnknownServerError, "The controller does not accept requests that this broker forwards: %s. "+
+		"The broker needs ClusterAction, and the controllers need the default principal.builder.class.", protocol.ErrorCode(e.ErrorCode))
+}
