@@ -88,6 +88,11 @@ torture: ## 1,000 damaged data directories, and what becomes of them
 torture-short: ## a sample of it
 	go run ./tests/torture -n 150 $(TORTURE_FLAGS)
 
+.PHONY: kraft-store
+
+kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
+	go test ./tests/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
+
 .PHONY: console-pictures console-large
 
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups

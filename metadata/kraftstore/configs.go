@@ -19,6 +19,9 @@ import (
 // ownPrefix is the prefix of the settings that only this program has.
 const ownPrefix = "barnabas."
 
+// errNamedTwice is how Apache Kafka's brokers refuse a resource that a request names twice.
+var errNamedTwice = protocol.Errorf(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
+
 // IncrementalAlterConfigs implements metadata.Store.
 func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error) {
 	results := make([]metadata.ConfigResult, len(in.Alterations))
@@ -43,10 +46,16 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 			values[setting{c.Resource, c.Name}] = c.Value
 		}
 	}
+	named := map[metadata.ConfigResource]int{}
+	for _, a := range in.Alterations {
+		named[a.Resource]++
+	}
 	for i, a := range in.Alterations {
 		results[i].Resource = a.Resource
 		if a.Resource.Type == metadata.BrokerResource {
 			results[i], checked = checked[0], checked[1:]
+		} else if named[a.Resource] > 1 {
+			results[i].Err = errNamedTwice
 		} else {
 			results[i].Err = controller.CheckChanges(a.Changes)
 		}
@@ -112,10 +121,16 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	var sent []int // indexes into results
 	_, checked := s.decider.AlterConfigs(s.Image(), metadata.AlterConfigs{
 		Replacements: slices.DeleteFunc(slices.Clone(in.Replacements), func(a metadata.ConfigReplacement) bool { return a.Resource.Type != metadata.BrokerResource })})
+	named := map[metadata.ConfigResource]int{}
+	for _, a := range in.Replacements {
+		named[a.Resource]++
+	}
 	for i, a := range in.Replacements {
 		results[i].Resource = a.Resource
 		if a.Resource.Type == metadata.BrokerResource {
 			results[i], checked = checked[0], checked[1:]
+		} else if named[a.Resource] > 1 {
+			results[i].Err = errNamedTwice
 		} else {
 			results[i].Err = controller.CheckEntries(a.Entries)
 		}

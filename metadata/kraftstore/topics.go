@@ -110,7 +110,7 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 	for _, ref := range refs {
 		topic := kmsg.NewDeleteTopicsRequestTopic()
 		topic.TopicID = ref.ID
-		if ref.ID.IsZero() {
+		if ref.Name != "" {
 			topic.Topic = &ref.Name
 		}
 		r.Topics = append(r.Topics, topic)
@@ -137,7 +137,26 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 		}
 		results = append(results, out)
 	}
+	sortAsAsked(results, refs)
 	return results, nil
+}
+
+// sortAsAsked puts results into the order in which their topics were first named. The controller shuffles them.
+func sortAsAsked(results []metadata.DeleteTopicResult, refs []metadata.TopicRef) {
+	first := map[metadata.TopicRef]int{}
+	for i, ref := range slices.Backward(refs) {
+		first[ref] = i
+	}
+	position := func(r metadata.DeleteTopicResult) int {
+		at := len(refs)
+		for _, ref := range []metadata.TopicRef{{Name: r.Name}, {ID: r.ID}, {Name: r.Name, ID: r.ID}} {
+			if i, asked := first[ref]; asked && (ref != metadata.TopicRef{} || r.Name == "" && r.ID.IsZero()) {
+				at = min(at, i)
+			}
+		}
+		return at
+	}
+	slices.SortStableFunc(results, func(a, b metadata.DeleteTopicResult) int { return position(a) - position(b) })
 }
 
 // CreatePartitions implements metadata.Store.

@@ -6,5 +6,6 @@
 //	}
 //
 // The suite brings a few brokers and a schema of its own, and expects error codes and, where
-// clients show them, the words of Kafka's controller.
+// clients show them, the words of Kafka's controller. `make kraft-store` runs it under a
+// controller of Apache Kafka; apache.go names the exceptions.
 package metadatatest

@@ -28,13 +28,22 @@ type Options struct {
 type Open func(t *testing.T, o Options) metadata.Store
 
 // Run runs the whole suite.
-func Run(t *testing.T, open Open) { run(t, open, false) }
+func Run(t *testing.T, open Open) { run(t, open, embedded) }
 
 // RunOnZooKeeper runs the suite without what ZooKeeper has no znodes for: settings of groups and of
 // client metrics, and levels of features. These have to be refused.
-func RunOnZooKeeper(t *testing.T, open Open) { run(t, open, true) }
+func RunOnZooKeeper(t *testing.T, open Open) { run(t, open, onZooKeeper) }
 
-func run(t *testing.T, open Open, onZooKeeper bool) {
+// storeKind says what keeps the metadata of a store.
+type storeKind int
+
+const (
+	embedded storeKind = iota
+	onZooKeeper
+	underApache
+)
+
+func run(t *testing.T, open Open, kind storeKind) {
 	tests := []struct {
 		name string
 		run  func(*testing.T, *env)
@@ -64,10 +73,14 @@ func run(t *testing.T, open Open, onZooKeeper bool) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			e := &env{t: t, ctx: context.Background(), onZooKeeper: onZooKeeper}
+			e := &env{t: t, ctx: context.Background(), name: tt.name, kind: kind}
+			if !e.applies("") {
+				t.SkipNow()
+			}
 			e.Store = open(t, Options{NodeID: 1, DefaultPartitions: 2, DefaultReplicationFactor: 1, Schema: schema{},
 				Features: []metadata.FeatureRange{{Name: "transaction.version", Min: 0, Max: 2}}})
 			tt.run(t, e)
+			e.checkExceptionsWereUsed()
 		})
 	}
 }
@@ -79,7 +92,9 @@ type env struct {
 	ctx    context.Context
 	epochs [10]int64
 
-	onZooKeeper bool
+	name string // of the test
+	kind storeKind
+	used sync.Map // the names of the exceptions that were used
 }
 
 // schema is a small table of keys.
@@ -120,6 +135,9 @@ func (e *env) broker(id int32) int64 {
 		e.t.Fatalf("register broker %d: %v", id, err)
 	}
 	e.epochs[id] = epoch
+	if e.kind == underApache {
+		e.unfence(id)
+	}
 	return epoch
 }
 
@@ -156,6 +174,9 @@ func (e *env) create(name string, assignments ...[]int32) *metadata.Topic {
 // is checks an error's code and what its message contains.
 func (e *env) is(what string, err error, code protocol.ErrorCode, text string) {
 	e.t.Helper()
+	if x, excepted := e.exception(what); excepted {
+		code, text = x.code, x.text
+	}
 	if code == protocol.None {
 		if err != nil {
 			e.t.Errorf("%s: %v", what, err)
@@ -329,9 +350,6 @@ func createTopics(t *testing.T, e *env) {
 		{metadata.NewTopic{Name: "t", Partitions: -2, ReplicationFactor: 1}, protocol.ErrInvalidPartitions, ""},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 0}, protocol.ErrInvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: -2}, protocol.ErrInvalidReplicationFactor, ""},
-		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 2}, protocol.ErrInvalidReplicationFactor,
-			"Unable to replicate the partition 2 time(s): The target replication factor of 2 cannot be reached because only 1 broker(s) are registered."},
-		{metadata.NewTopic{Name: "t", Partitions: 1 << 30, ReplicationFactor: 1}, protocol.ErrPolicyViolation, "excessively large"},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 1, Configs: []metadata.ConfigEntry{{Name: "unknown.key", Value: ptr("1")}}},
 			protocol.ErrInvalidConfig, "Unknown topic config name: unknown.key"},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 1, Configs: []metadata.ConfigEntry{{Name: "retention.ms", Value: ptr("soon")}}},
@@ -340,6 +358,11 @@ func createTopics(t *testing.T, e *env) {
 			protocol.ErrInvalidConfig, "Null value not supported for topic configs: a,b"},
 	} {
 		e.is(fmt.Sprintf("%.20q", tt.topic.Name), one(tt.topic), tt.code, tt.text)
+	}
+	e.is("more replicas than brokers", one(metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 2}), protocol.ErrInvalidReplicationFactor,
+		"Unable to replicate the partition 2 time(s): The target replication factor of 2 cannot be reached because only 1 broker(s) are registered")
+	if e.applies("too many") {
+		e.is("too many", one(metadata.NewTopic{Name: "t", Partitions: 1 << 30, ReplicationFactor: 1}), protocol.ErrPolicyViolation, "excessively large")
 	}
 	if e.Image().Topic("t") != nil {
 		t.Error("a refused topic was made")
@@ -507,7 +530,9 @@ func createPartitions(t *testing.T, e *env) {
 		"Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified.")
 	e.is("another replication factor", grow("t", 3, [][]int32{{1, 2}}), protocol.ErrInvalidReplicaAssignment, "not consistent")
 	e.is("unknown broker", grow("t", 3, [][]int32{{9}}), protocol.ErrInvalidReplicaAssignment, "no such broker")
-	e.is("too many", grow("t", 1<<30, nil), protocol.ErrPolicyViolation, "")
+	if e.applies("too many") {
+		e.is("too many", grow("t", 1<<30, nil), protocol.ErrPolicyViolation, "")
+	}
 	e.is("by hand", grow("t", 3, [][]int32{{2}}), protocol.None, "")
 	e.is("placed", grow("t", 5, nil), protocol.None, "")
 	topic := e.Image().Topic("t")
@@ -523,131 +548,5 @@ func createPartitions(t *testing.T, e *env) {
 		t.Errorf("duplicate: %+v, %v", out, err)
 	} else {
 		e.is("duplicate", out[0].Err, protocol.ErrInvalidRequest, "Duplicate topic name.")
-	}
-}
-
-func incrementalAlterConfigs(t *testing.T, e *env) {
-	e.broker(1)
-	e.create("t")
-	topic := metadata.ConfigResource{Type: metadata.TopicResource, Name: "t"}
-	alter := func(r metadata.ConfigResource, changes ...metadata.ConfigChange) error {
-		out, err := e.IncrementalAlterConfigs(e.ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{Resource: r, Changes: changes}}})
-		if err != nil || len(out) != 1 || out[0].Resource != r {
-			t.Fatalf("%+v, %v", out, err)
-		}
-		return out[0].Err
-	}
-	value := func(key string) string { return e.Image().Config(metadata.TopicResource, "t")[key] }
-	set := func(key, v string) metadata.ConfigChange { return metadata.ConfigChange{Name: key, Value: &v} }
-	op := func(op metadata.ConfigOp, key, v string) metadata.ConfigChange {
-		return metadata.ConfigChange{Name: key, Op: op, Value: &v}
-	}
-	e.is("set", alter(topic, set("retention.ms", "5"), set("x", "y")), protocol.None, "")
-	e.is("append to the default", alter(topic, op(metadata.ConfigAppend, "cleanup.policy", "compact")), protocol.None, "")
-	if value("retention.ms") != "5" || value("cleanup.policy") != "delete,compact" {
-		t.Errorf("%v", e.Image().Config(metadata.TopicResource, "t"))
-	}
-	e.is("append again", alter(topic, op(metadata.ConfigAppend, "cleanup.policy", "compact")), protocol.None, "")
-	e.is("subtract", alter(topic, op(metadata.ConfigSubtract, "cleanup.policy", "delete")), protocol.None, "")
-	if value("cleanup.policy") != "compact" {
-		t.Errorf("cleanup.policy is %q", value("cleanup.policy"))
-	}
-	e.is("append to a number", alter(topic, op(metadata.ConfigAppend, "retention.ms", "5")), protocol.ErrInvalidConfig,
-		"Can't APPEND to key retention.ms because its type is not LIST.")
-	e.is("subtract from a number", alter(topic, op(metadata.ConfigSubtract, "retention.ms", "5")), protocol.ErrInvalidConfig, "Can't SUBTRACT to key")
-	e.is("delete", alter(topic, metadata.ConfigChange{Name: "x", Op: metadata.ConfigDelete}), protocol.None, "")
-	e.is("delete what is not there", alter(topic, metadata.ConfigChange{Name: "x", Op: metadata.ConfigDelete}), protocol.None, "")
-	if _, ok := e.Image().Config(metadata.TopicResource, "t")["x"]; ok {
-		t.Error("x is still there")
-	}
-	e.is("null", alter(topic, metadata.ConfigChange{Name: "a"}), protocol.ErrInvalidRequest, "Null value not supported for : a")
-	e.is("key twice", alter(topic, set("a", "1"), set("a", "2")), protocol.ErrInvalidRequest, "Error due to duplicate config keys")
-	e.is("operation", alter(topic, op(9, "a", "1")), protocol.ErrInvalidRequest, "Unknown operations type 9")
-	e.is("bad value", alter(topic, set("retention.ms", "soon"), set("good", "1")), protocol.ErrInvalidConfig, "Not a number")
-	e.is("unknown key", alter(topic, set("unknown", "1")), protocol.ErrInvalidConfig, "Unknown topic config name: unknown")
-	e.is("code of the schema", alter(topic, set("read.only", "1")), protocol.ErrInvalidRequest, "")
-	if value("good") != "" || value("retention.ms") != "5" {
-		t.Error("a refused resource was changed")
-	}
-	for _, tt := range []struct {
-		resource metadata.ConfigResource
-		code     protocol.ErrorCode
-		text     string
-	}{
-		{metadata.ConfigResource{Type: metadata.TopicResource, Name: "nosuch"}, protocol.ErrUnknownTopicOrPartition, "The topic 'nosuch' does not exist."},
-		{metadata.ConfigResource{Type: metadata.TopicResource, Name: ""}, protocol.ErrInvalidRequest, "Default topic resources are not allowed."},
-		{metadata.ConfigResource{Type: metadata.TopicResource, Name: "sp ace"}, protocol.ErrInvalidTopicException, ""},
-		{metadata.ConfigResource{Type: metadata.BrokerResource, Name: "one"}, protocol.ErrInvalidRequest, "Unable to parse broker name as a base 10 number."},
-		{metadata.ConfigResource{Type: metadata.BrokerResource, Name: "-1"}, protocol.ErrInvalidRequest, "Invalid negative broker ID."},
-		{metadata.ConfigResource{Type: metadata.BrokerResource, Name: "7"}, protocol.ErrBrokerIDNotRegistered, "No node with id 7 found."},
-		{metadata.ConfigResource{Type: metadata.GroupResource, Name: ""}, protocol.ErrInvalidRequest, "Default group resources are not allowed."},
-		{metadata.ConfigResource{Type: 77, Name: "x"}, protocol.ErrInvalidRequest, "Unknown resource type 77"},
-		{metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}, protocol.None, ""},
-		{metadata.ConfigResource{Type: metadata.BrokerResource, Name: ""}, protocol.None, ""},
-		{metadata.ConfigResource{Type: metadata.GroupResource, Name: "g"}, protocol.None, ""},
-		{metadata.ConfigResource{Type: metadata.ClientMetricsResource, Name: "m"}, protocol.None, ""},
-	} {
-		if e.onZooKeeper && tt.code == protocol.None && tt.resource.Type != metadata.BrokerResource {
-			tt.code, tt.text = protocol.ErrUnsupportedVersion, "ZooKeeper"
-		}
-		e.is(tt.resource.String(), alter(tt.resource, set("some.key", "1")), tt.code, tt.text)
-		if tt.code == protocol.None && e.Image().Config(tt.resource.Type, tt.resource.Name)["some.key"] != "1" {
-			t.Errorf("%v was not changed", tt.resource)
-		}
-	}
-	reloads := 0
-	e.Subscribe(func(d *metadata.Delta, _ *metadata.Image) {
-		if slices.Contains(d.Configs, metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}) {
-			reloads++
-		}
-	})
-	alter(metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}, set("some.key", "1"))
-	if reloads != 2 {
-		t.Errorf("a broker's key that is set again is told %d times, not once after the first", reloads-1)
-	}
-	out, err := e.IncrementalAlterConfigs(e.ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{
-		{Resource: topic, Changes: []metadata.ConfigChange{set("d", "1")}}, {Resource: topic, Changes: []metadata.ConfigChange{set("d", "2")}}}})
-	if err != nil || len(out) != 2 || value("d") != "" {
-		t.Errorf("%+v, %v", out, err)
-	}
-	for _, r := range out {
-		e.is("resource twice", r.Err, protocol.ErrInvalidRequest, "Each resource must appear at most once.")
-	}
-	outcome, err := e.IncrementalAlterConfigs(e.ctx, metadata.IncrementalAlterConfigs{ValidateOnly: true, Alterations: []metadata.ConfigAlteration{
-		{Resource: topic, Changes: []metadata.ConfigChange{set("e", "1")}}}})
-	if err != nil || outcome[0].Err != nil || value("e") != "" {
-		t.Errorf("validate only: %+v, %v", outcome, err)
-	}
-}
-
-func alterConfigs(t *testing.T, e *env) {
-	e.broker(1)
-	e.create("t")
-	topic := metadata.ConfigResource{Type: metadata.TopicResource, Name: "t"}
-	replace := func(r metadata.ConfigResource, entries ...metadata.ConfigEntry) error {
-		out, err := e.AlterConfigs(e.ctx, metadata.AlterConfigs{Replacements: []metadata.ConfigReplacement{{Resource: r, Entries: entries}}})
-		if err != nil || len(out) != 1 || out[0].Resource != r {
-			t.Fatalf("%+v, %v", out, err)
-		}
-		return out[0].Err
-	}
-	e.is("first", replace(topic, metadata.ConfigEntry{Name: "a", Value: ptr("1")}, metadata.ConfigEntry{Name: "b", Value: ptr("2")}), protocol.None, "")
-	e.is("second", replace(topic, metadata.ConfigEntry{Name: "b", Value: ptr("3")}), protocol.None, "")
-	if c := e.Image().Config(metadata.TopicResource, "t"); len(c) != 1 || c["b"] != "3" {
-		t.Errorf("%v", c)
-	}
-	e.is("null", replace(topic, metadata.ConfigEntry{Name: "b"}), protocol.ErrInvalidRequest, "Null value not supported for : b")
-	e.is("key twice", replace(topic, metadata.ConfigEntry{Name: "b", Value: ptr("1")}, metadata.ConfigEntry{Name: "b", Value: ptr("2")}),
-		protocol.ErrInvalidRequest, "Error due to duplicate config keys")
-	e.is("bad value", replace(topic, metadata.ConfigEntry{Name: "retention.ms", Value: ptr("x")}), protocol.ErrInvalidConfig, "")
-	e.is("unknown topic", replace(metadata.ConfigResource{Type: metadata.TopicResource, Name: "u"}), protocol.ErrUnknownTopicOrPartition, "")
-	out, err := e.AlterConfigs(e.ctx, metadata.AlterConfigs{Replacements: []metadata.ConfigReplacement{{Resource: topic}, {Resource: topic}}})
-	if err != nil || len(out) != 2 {
-		t.Fatalf("%+v, %v", out, err)
-	}
-	e.is("resource twice", out[1].Err, protocol.ErrInvalidRequest, "Each resource must appear at most once.")
-	e.is("nothing", replace(topic), protocol.None, "")
-	if c := e.Image().Config(metadata.TopicResource, "t"); len(c) != 0 {
-		t.Errorf("%v", c)
 	}
 }

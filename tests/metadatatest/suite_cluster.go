@@ -35,7 +35,23 @@ func brokers(t *testing.T, e *env) {
 	if p := e.partition("t", 0); p.Leader != 1 || p.LeaderEpoch != 2 {
 		t.Errorf("after the unfence: %+v", p)
 	}
-	// A new life of the broker.
+	if e.applies("a restart") {
+		restart(t, e)
+	}
+	endpoints := e.Image().Broker(1).Endpoints
+	_, err := e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, Endpoints: endpoints, ClusterID: "other", Incarnation: protocol.NewUUID()})
+	e.is("another cluster", err, protocol.ErrInconsistentClusterID, "but got cluster ID other")
+	_, err = e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, Endpoints: endpoints, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{directory(1)}})
+	e.is("a directory of another broker", err, protocol.ErrInvalidRegistration, "Broker 1 is already registered with directory")
+	e.is("an unknown broker", e.UnregisterBroker(e.ctx, 8), protocol.ErrBrokerIDNotRegistered, "Broker ID 8 is not currently registered")
+	e.is("unregister", e.UnregisterBroker(e.ctx, 2), protocol.None, "")
+	if e.Image().Broker(2) != nil || !slices.Equal(e.partition("t", 0).Replicas, []int32{1, 2}) {
+		t.Error("an unregistered broker")
+	}
+}
+
+// restart registers broker 1 again, which leads partition 0 of the topic t in epoch 2.
+func restart(t *testing.T, e *env) {
 	old := e.epochs[1]
 	if e.broker(1) <= old {
 		t.Error("the broker epoch did not grow")
@@ -51,15 +67,6 @@ func brokers(t *testing.T, e *env) {
 	}
 	if p := e.partition("t", 0); p.Leader != 1 || p.LeaderEpoch != before {
 		t.Errorf("after a clean restart: %+v", p)
-	}
-	_, err = e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, ClusterID: "other", Incarnation: protocol.NewUUID()})
-	e.is("another cluster", err, protocol.ErrInconsistentClusterID, "but got cluster ID other")
-	_, err = e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{directory(1)}})
-	e.is("somebody's directory", err, protocol.ErrInvalidRegistration, "Broker 1 is already registered with directory")
-	e.is("an unknown broker", e.UnregisterBroker(e.ctx, 8), protocol.ErrBrokerIDNotRegistered, "Broker ID 8 is not currently registered")
-	e.is("unregister", e.UnregisterBroker(e.ctx, 2), protocol.None, "")
-	if e.Image().Broker(2) != nil || !slices.Equal(e.partition("t", 0).Replicas, []int32{1, 2}) {
-		t.Error("an unregistered broker")
 	}
 }
 
@@ -150,7 +157,7 @@ func electLeaders(t *testing.T, e *env) {
 	if p := e.partition("t", 0); p.Leader != 1 || p.LeaderEpoch != 2 {
 		t.Errorf("after the election: %+v", p)
 	}
-	_, err = e.ElectLeaders(e.ctx, metadata.ElectLeaders{Type: 5})
+	_, err = e.ElectLeaders(e.ctx, metadata.ElectLeaders{Type: 5, Partitions: []protocol.TopicPartition{zero}})
 	e.is("unknown type", err, protocol.ErrInvalidRequest, "Unknown election type 5")
 	// Unclean: the only one in sync goes, another one stands in.
 	e.create("u", []int32{1, 2})
@@ -211,6 +218,9 @@ func reassignment(t *testing.T, e *env) {
 	}
 	e.is("start again", reassign([]int32{3, 4}), protocol.None, "")
 	e.is("one is in sync", join(1, 2, 3), protocol.None, "")
+	if !e.applies("a new target without a cancellation") {
+		e.is("cancel first", reassign(nil), protocol.None, "")
+	}
 	e.is("replace", reassign([]int32{2, 4}), protocol.None, "")
 	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{2, 4, 1}) || !slices.Equal(p.Adding, []int32{4}) || !slices.Equal(p.Removing, []int32{1}) || slices.Contains(p.ISR, 3) {
 		t.Errorf("replaced: %+v", p)

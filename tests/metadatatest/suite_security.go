@@ -96,22 +96,34 @@ func acls(t *testing.T, e *env) {
 	prefixed.PatternType, prefixed.ResourceName = 4, "ord"
 	wrong := literal
 	wrong.PatternType = 2
-	out, err := e.CreateACLs(e.ctx, []metadata.ACL{literal, literal, prefixed, wrong})
-	if err != nil || len(out) != 4 || out[0] != nil || out[1] != nil || out[2] != nil {
+	asked, withInvalid := []metadata.ACL{literal, literal, prefixed}, e.applies("invalid entries beside valid ones")
+	if withInvalid {
+		asked = append(asked, wrong)
+	}
+	out, err := e.CreateACLs(e.ctx, asked)
+	if err != nil || len(out) != len(asked) || out[0] != nil || out[1] != nil || out[2] != nil {
 		t.Fatalf("%v, %v", out, err)
 	}
-	e.is("pattern type", out[3], protocol.ErrInvalidRequest, "Invalid patternType MATCH")
+	if withInvalid {
+		e.is("pattern type", out[3], protocol.ErrInvalidRequest, "Invalid patternType MATCH")
+	}
 	if n := len(slices.Collect(e.Image().ACLs())); n != 2 {
 		t.Errorf("%d ACLs", n)
 	}
 	filter := acl.Filter{ResourceType: 2, ResourceName: ptr("orders"), PatternType: 2, Operation: 1, Permission: 1}
 	unknown := filter
 	unknown.ResourceType = 0
-	deleted, err := e.DeleteACLs(e.ctx, []acl.Filter{unknown, filter, filter})
-	if err != nil || len(deleted) != 3 || len(deleted[1].Deleted) != 2 || len(deleted[2].Deleted) != 2 {
+	filters := []acl.Filter{filter, filter}
+	if withInvalid {
+		filters = slices.Insert(filters, 0, unknown)
+	}
+	deleted, err := e.DeleteACLs(e.ctx, filters)
+	if n := len(filters); err != nil || len(deleted) != n || len(deleted[n-2].Deleted) != 2 || len(deleted[n-1].Deleted) != 2 {
 		t.Fatalf("%+v, %v", deleted, err)
 	}
-	e.is("unknown filter", deleted[0].Err, protocol.ErrInvalidRequest, "Unknown patternFilter.")
+	if withInvalid {
+		e.is("unknown filter", deleted[0].Err, protocol.ErrInvalidRequest, "Unknown patternFilter.")
+	}
 	if n := len(slices.Collect(e.Image().ACLs())); n != 0 {
 		t.Errorf("%d ACLs", n)
 	}
@@ -139,7 +151,7 @@ func tokens(t *testing.T, e *env) {
 
 func features(t *testing.T, e *env) {
 	e.broker(1)
-	if e.onZooKeeper {
+	if e.kind == onZooKeeper {
 		_, err := e.UpdateFeatures(e.ctx, []metadata.FeatureUpdate{{Name: "transaction.version", Level: 2, Upgrade: metadata.FeatureUpgradeOnly}}, false)
 		e.is("levels of features in ZooKeeper", err, protocol.ErrUnsupportedVersion, "")
 		return
