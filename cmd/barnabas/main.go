@@ -3,6 +3,7 @@
 //	barnabas                                    start with defaults
 //	barnabas start [server.properties] [--override key=value]... [--import]
 //	barnabas doctor [server.properties] [--override key=value]...
+//	barnabas migrate plan|check ...
 //	barnabas migrate plan|copy|cancel|verify|offsets server.properties
 //	barnabas dev-cluster
 //	barnabas test-broker [--as RELEASE] [--override key=value]...
@@ -84,7 +85,7 @@ const usage = `Usage: barnabas COMMAND
 
   barnabas start               start a broker; this is also what barnabas without a command does
   barnabas doctor              check a broker's configuration before starting it, and show what clients need
-  barnabas migrate             move a cluster of Apache Kafka on ZooKeeper to Barnabas, and away from ZooKeeper
+  barnabas migrate             move a running cluster of Apache Kafka to Barnabas, broker by broker
   barnabas dev-cluster         run three brokers on this machine, to try a cluster
   barnabas test-broker         run a broker for the tests of an application, in any language
   barnabas debug bundle        collect diagnostic data in one file, for a bug report

@@ -149,6 +149,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.Produce("orders", 2, "together again")
 	c.commitAndTransact("together again")
 	c.checkForwarding(logins)
+	c.checkMigrateCommands()
 
 	c.Brokers[2].Kill()
 	c.WaitForLeader("orders", 0, func(id int32) bool { return id == 1 })

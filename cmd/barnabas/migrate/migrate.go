@@ -1,5 +1,5 @@
 // Package migrate moves a cluster of Apache Kafka on ZooKeeper to Barnabas, one broker after the other, and then away from ZooKeeper.
-// It reads ZooKeeper and never writes there.
+// It reads ZooKeeper and never writes there. The commands for a cluster in KRaft mode ask its brokers, and are in package cli.
 package migrate
 
 import (
@@ -11,19 +11,29 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/owner"
 	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-const usage = `Usage: barnabas migrate COMMAND [flags] server.properties
+const usage = `Usage: barnabas migrate COMMAND [flags] [ARGUMENTS]
 
-Move a cluster of Apache Kafka on ZooKeeper to Barnabas, broker by broker, and then away from ZooKeeper.
+Move a running cluster of Apache Kafka to Barnabas, broker by broker.
+
+For a cluster in KRaft mode; barnabas migrate COMMAND --help tells more:
+
+  plan                      say what will happen, and what will not work
+  check BROKER|controllers  say whether this step can be taken now
+
+For a cluster on ZooKeeper: barnabas migrate COMMAND [flags] server.properties
 server.properties is a broker's file and must set zookeeper.connect. Nothing in ZooKeeper is changed.
 
   plan      show the progress of the migration, and the next step
@@ -57,6 +67,9 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 || args[0] == "-h" || args[0] == "--help" {
 		fmt.Fprint(stdout, usage)
 		return 0
+	}
+	if args[0] == "check" || args[0] == "plan" && !namesZooKeeper(args[len(args)-1]) {
+		return cli.RunMigrate(args, broker.SupportedFeatures(), cli.Streams{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Getenv: os.Getenv})
 	}
 	c := command{stdout: stdout}
 	run := map[string]func(*command, context.Context) error{"plan": (*command).plan, "copy": (*command).copy, "cancel": (*command).cancel, "verify": (*command).verify, "offsets": (*command).offsets}[args[0]]
@@ -97,6 +110,16 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	return 0
+}
+
+// namesZooKeeper reports whether path is a properties file that sets zookeeper.connect.
+func namesZooKeeper(path string) bool {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return false
+	}
+	properties, _ := config.ParseProperties(data) // the command reports a file that cannot be parsed
+	return slices.ContainsFunc(properties, func(p config.Property) bool { return p.Name == "zookeeper.connect" && p.Value != "" })
 }
 
 // becomeBroker switches to the user that runs the broker, for subcommands that write to the data directories.

@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// RunMigrate runs `barnabas migrate plan` or `barnabas migrate check` for a cluster in KRaft mode, and returns the exit code.
+// args begins with the name of the command. supported are the feature levels of this program's broker.
+func RunMigrate(args []string, supported []metadata.FeatureRange, s Streams) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	e := &env{ctx: ctx, stdin: s.Stdin, stdout: s.Stdout, stderr: s.Stderr, getenv: s.Getenv}
+	return e.exitCode(e.run(&command{name: "barnabas migrate", sub: []*command{migratePlanCommand(supported), migrateCheckCommand(supported)}}, args))
+}
+
+func migratePlanCommand(supported []metadata.FeatureRange) *command {
+	return &command{
+		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "Say what a move of a running KRaft cluster to Barnabas does, and what will not work",
+		detail: `
+The command changes nothing. Brokers tell their settings, but controllers do not: name the controllers' files to
+have them checked too. The exit code is 0 if there is no obstacle and the next step can be taken now, and 4 if not.
+For a cluster on ZooKeeper, see 'barnabas migrate --help'.`,
+		run: func(e *env, args []string) error {
+			files, err := readSettingsFiles(args)
+			if err != nil {
+				return err
+			}
+			return e.asking(func(ctx context.Context, a *admin) error {
+				m, err := a.migration(ctx, supported)
+				if err != nil {
+					return err
+				}
+				p := m.plan(files)
+				if err := e.show(p, p.writeTo); err != nil || len(p.Obstacles) == 0 && p.Next.Go {
+					return err
+				}
+				return errFound
+			})
+		},
+	}
+}
+
+func migrateCheckCommand(supported []metadata.FeatureRange) *command {
+	var wait time.Duration
+	var o stepOptions
+	return &command{
+		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "Say whether a broker, or the controllers, can be replaced now",
+		detail: `
+Run it before a broker of Apache Kafka is replaced by Barnabas, before the way back, and before the controllers
+are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,
+		flags: func(f *flagSet) {
+			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")
+			f.bool(&o.emptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")
+			f.bool(&o.allowUnavailable, "allow-unavailable", 0, "accept partitions that have too few replicas to stay available while the broker is down")
+		},
+		run: func(e *env, args []string) error {
+			id, err := int32(-1), error(nil)
+			if args[0] != "controllers" {
+				if id, err = brokerID(args[0]); err != nil {
+					return err
+				}
+			}
+			var v stepVerdict
+			err = e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+				m, err := a.migration(ctx, supported)
+				switch {
+				case err != nil:
+					return false, err
+				case id < 0:
+					v = m.checkControllers()
+				case m.broker(id) == nil && m.Quorum.role(id) == "":
+					return false, m.unknownBroker(id)
+				default:
+					v = m.checkBroker(id, o)
+				}
+				return v.Go, nil
+			})
+			if err != nil {
+				return err
+			}
+			if err := e.show(v, v.writeTo); err != nil || v.Go {
+				return err
+			}
+			return errFound
+		},
+	}
+}
+
+func (v stepVerdict) writeTo(w io.Writer) error {
+	verdict := "No go: "
+	if v.Go {
+		verdict = "Go: "
+	}
+	_, err := fmt.Fprintln(w, verdict+v.Step)
+	for _, line := range v.Reasons {
+		_, err = fmt.Fprintln(w, "  "+printable(line))
+	}
+	for _, line := range v.Notes {
+		_, err = fmt.Fprintln(w, "  note: "+printable(line))
+	}
+	return err
+}
+
+func (p migrationPlan) writeTo(w io.Writer) error {
+	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", printable(p.ClusterID), count(p.Partitions, "partition"), numbers(p.Controllers), printable(p.Features))
+	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
+	for _, b := range p.Brokers {
+		t.row(number(b.ID), b.Program, number(b.Replicas), size(b.DataBytes), size(b.FreeBytes), textOrDash(b.Listeners))
+	}
+	if err := t.writeTo(w); err != nil {
+		return err
+	}
+	for _, section := range []struct {
+		heading string
+		lines   []string
+	}{{"Obstacles", p.Obstacles}, {"What will be different", p.Differences}, {"Steps", p.Steps}} {
+		if len(section.lines) > 0 {
+			fmt.Fprintf(w, "\n%s:\n", section.heading)
+		}
+		for _, line := range section.lines {
+			fmt.Fprintln(w, "  "+printable(line))
+		}
+	}
+	fmt.Fprintln(w)
+	return p.Next.writeTo(w)
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+)
+
+// stepVerdict is the answer to the question whether a step of a migration can be taken now.
+type stepVerdict struct {
+	Step    string   `json:"step"`
+	Go      bool     `json:"go"`      // Invariant: true if and only if Reasons is empty
+	Reasons []string `json:"reasons"` // why not
+	Notes   []string `json:"notes"`   // what the step costs
+}
+
+// stepOptions say how a broker is going to be replaced.
+type stepOptions struct {
+	emptyDisk        bool // the data of the old broker is not taken over
+	allowUnavailable bool // partitions with too few replicas may be unavailable during the step
+}
+
+// checkBroker decides whether a broker can be stopped now and started as the other program. It is stricter than
+// [clusterState.restart]: the whole cluster must be healthy, so that any later trouble is known to come from this step.
+//
+// A broker that is down already does not stand in its own way, because a step that has failed must be undone.
+func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
+	v := stepVerdict{Step: fmt.Sprintf("start broker %d, which is not running", id), Reasons: []string{}, Notes: []string{}}
+	n, down := m.Nodes[id], id
+	switch {
+	case m.Quorum.role(id) != "":
+		v.Step = fmt.Sprintf("replace node %d", id)
+		v.Reasons = append(v.Reasons, fmt.Sprintf("node %d is a controller: %s", id, controllersTogether))
+		return v
+	case n == nil:
+	case n.IsOurs:
+		v.Step, down = fmt.Sprintf("take broker %d back from Barnabas to Apache Kafka", id), -1
+		v.Notes = append(v.Notes, "this is possible only while the controllers are Apache Kafka's")
+		if own := ownKeys(n.Settings); own != "" {
+			v.Notes = append(v.Notes, "Apache Kafka ignores "+own)
+		}
+	default:
+		v.Step, down = fmt.Sprintf("replace Apache Kafka by Barnabas on broker %d", id), -1
+		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), brokerObstacles(n.Settings))
+	}
+	v.Reasons = slices.Concat(v.Reasons, m.quorumTrouble(), m.partitionTrouble(down))
+	if o.emptyDisk {
+		v.Reasons = m.onlyCopies(id).appendTo(v.Reasons, "an empty disk would lose the only replica that is in sync")
+	}
+	if outage := m.restart(id).Meanwhile; o.allowUnavailable {
+		v.Notes = append(v.Notes, outage...)
+	} else {
+		for _, line := range outage {
+			v.Reasons = append(v.Reasons, line+"; add replicas, or accept it with --allow-unavailable")
+		}
+	}
+	v.Reasons = append([]string{}, v.Reasons...) // never null in JSON
+	v.Go = len(v.Reasons) == 0
+	return v
+}
+
+const controllersTogether = "Barnabas has no vote among Apache Kafka's controllers, so they are replaced all at once"
+
+// checkControllers decides whether Apache Kafka's controllers can be stopped now, for Barnabas to take over their metadata.
+// A broker of Apache Kafka cannot follow Barnabas controllers, and no leader can be elected while the controllers are down.
+func (m *migration) checkControllers() stepVerdict {
+	v := stepVerdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step"}}
+	for _, b := range m.Brokers {
+		switch n := m.Nodes[b.ID]; {
+		case n == nil:
+			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d is not running: start it, or remove it from the cluster", b.ID))
+		case !n.IsOurs:
+			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d runs Apache Kafka", b.ID))
+		case m.Quorum.role(b.ID) != "":
+			v.Reasons = append(v.Reasons, fmt.Sprintf("controller %d is a Barnabas already", b.ID))
+		}
+	}
+	v.Reasons = append(v.Reasons, slices.Concat(m.quorumTrouble(), m.partitionTrouble(-1))...)
+	v.Go = len(v.Reasons) == 0
+	return v
+}
+
+// quorumTrouble returns a line for each fault of the metadata quorum. Every voter must have caught up, not only a majority.
+func (m *migration) quorumTrouble() (lines []string) {
+	if m.Quorum.Leader < 0 || len(m.Quorum.Voters) == 0 {
+		return []string{"the metadata quorum has no leader"}
+	}
+	for _, voter := range m.Quorum.Voters {
+		if !voter.InSync {
+			lines = append(lines, fmt.Sprintf("controller %d has not caught up with the metadata", voter.ID))
+		}
+	}
+	return lines
+}
+
+// partitionTrouble returns a line for each kind of unhealthy partition. It ignores the replicas of the broker down, if that
+// is not -1. A broker that has crashed stays in the ISR for some seconds, so a replica counts only if its broker answers.
+func (m *migration) partitionTrouble(down int32) (lines []string) {
+	var moving, leaderless, behind examples
+	for i := range m.Partitions {
+		p := &m.Partitions[i]
+		switch {
+		case p.Moving:
+			moving.add(p)
+		case p.Leader < 0 && slices.Contains(p.Replicas, down): // it may be waiting for that broker
+		case p.Leader < 0:
+			leaderless.add(p)
+		case slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != down && !m.isInSync(p, id) }):
+			behind.add(p)
+		}
+	}
+	lines = moving.appendTo(lines, "a reassignment is in progress")
+	lines = leaderless.appendTo(lines, "there is no leader")
+	return behind.appendTo(lines, "not all replicas are in sync")
+}
+
+// onlyCopies returns the partitions that have a replica on a broker, and no other one in sync.
+func (m *migration) onlyCopies(broker int32) *examples {
+	var only examples
+	for i := range m.Partitions {
+		p := &m.Partitions[i]
+		if slices.Contains(p.Replicas, broker) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != broker && m.isLive(id) }) {
+			only.add(p)
+		}
+	}
+	return &only
+}
+
+func (m *migration) isInSync(p *clusterPartition, id int32) bool {
+	return slices.Contains(p.ISR, id) && m.isLive(id)
+}
