@@ -29,6 +29,34 @@ func (m *Manager) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// Discard releases all files, but does not flush the logs and writes no indexes, snapshots or checkpoints. It replaces
+// Close for a test broker that removes its data directories next. The logs must not be used any more.
+func (m *Manager) Discard() error {
+	m.cancel()
+	m.wg.Wait()
+	var errs []error
+	for _, l := range m.everyLog() {
+		l.dropIndexes()
+		errs = append(errs, l.close())
+	}
+	for _, d := range m.dirs {
+		errs = append(errs, d.journal.close(false), d.progress.close(false))
+		d.unlock()
+	}
+	return errors.Join(errs...)
+}
+
+// dropIndexes forgets the index entries that are only in memory, so that closing the log does not write them.
+func (l *Log) dropIndexes() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range *l.segments.Load() {
+		if o := s.open.Load(); o != nil {
+			o.indexes.Store(nil)
+		}
+	}
+}
+
 func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) error {
 	defer d.unlock()
 	defer d.progress.close(false)

@@ -206,7 +206,12 @@ func (b *Broker) lock() (unlock func()) {
 }
 
 // halt stops the broker, and keeps its ports for resume.
-func (b *Broker) halt() error {
+func (b *Broker) halt() error { return b.haltWith((*server.Server).Close) }
+
+// discard is halt for a broker whose data is removed next.
+func (b *Broker) discard() error { return b.haltWith((*server.Server).Discard) }
+
+func (b *Broker) haltWith(end func(*server.Server, context.Context) error) error {
 	var bound []string // the addresses that the broker listens on
 	entry := func(l config.Listener, address string) string {
 		port := strconv.Itoa(l.Port)
@@ -228,7 +233,7 @@ func (b *Broker) halt() error {
 		http = append(http, entry(l, b.Broker().HTTPAddress(l.Name)))
 	}
 	b.ports = []string{"listeners=" + strings.Join(listeners, ","), "barnabas.http.listeners=" + strings.Join(http, ",")}
-	if err := b.stop(); err != nil {
+	if err := b.stopWith(end); err != nil {
 		return err
 	}
 	// Reserve the ports. Otherwise another process could take one before the broker listens on it again, or a reconnecting
@@ -294,13 +299,15 @@ func (b *Broker) Stop() {
 	}
 }
 
-func (b *Broker) stop() error {
+func (b *Broker) stop() error { return b.stopWith((*server.Server).Close) }
+
+func (b *Broker) stopWith(end func(*server.Server, context.Context) error) error {
 	if b.stopped.Swap(true) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := b.server.Load().Close(ctx); err != nil {
+	if err := end(b.server.Load(), ctx); err != nil {
 		return fmt.Errorf("stop the broker: %w", err)
 	}
 	return nil

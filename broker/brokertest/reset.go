@@ -39,7 +39,7 @@ func (c *cluster) reset() error {
 	}
 	c.rules.removeAll()
 	c.recorder.forget()
-	if err := c.each((*Broker).halt); err != nil {
+	if err := c.each((*Broker).discard); err != nil {
 		return err
 	}
 	for _, b := range c.brokers {
@@ -49,16 +49,27 @@ func (c *cluster) reset() error {
 	c.clock.Store(new(clock.Clock))
 	var errs []error
 	for _, dir := range slices.Compact(dirs) {
-		entries, err := os.ReadDir(dir)
-		errs = append(errs, err)
-		for _, entry := range entries {
-			errs = append(errs, os.RemoveAll(filepath.Join(dir, entry.Name())))
-		}
+		errs = append(errs, removeContents(dir))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	return c.startAll((*Broker).resume)
+}
+
+// removeContents removes everything in a directory, without following symbolic links. It takes half of the system calls
+// of os.RemoveAll, which first tries to remove each directory in two other ways.
+func removeContents(dir string) error {
+	entries, err := os.ReadDir(dir)
+	errs := []error{err}
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		if entry.IsDir() {
+			errs = append(errs, removeContents(path))
+		}
+		errs = append(errs, os.Remove(path))
+	}
+	return errors.Join(errs...)
 }
 
 func isBelow(parent, dir string) bool {

@@ -2,8 +2,11 @@ package brokertest
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +70,28 @@ func TestResetEmptiesOnlyDirectoriesOfTheTest(t *testing.T) {
 	b.Reset()
 	if count := b.Broker().Image().TopicCount(); count > 0 {
 		t.Errorf("after a reset there are still %d topics", count)
+	}
+}
+
+// A reset does not complete the files of the logs, but it has to close them. A removed file that is open keeps its memory.
+func TestResetLeavesNoRemovedFileOpen(t *testing.T) {
+	if _, err := os.Stat("/proc/self/fd"); err != nil {
+		t.Skip("the system does not list open files")
+	}
+	b := Start(t, "log.flush.interval.messages=1") // so that the journal is used
+	if err := produceOne(t.Context(), t, b); err != nil {
+		t.Fatal(err)
+	}
+	b.Broker().Parts().Logs.RunProgress()
+	b.Reset()
+	descriptors, _ := filepath.Glob("/proc/self/fd/*")
+	for _, descriptor := range descriptors {
+		if path, _ := os.Readlink(descriptor); strings.HasPrefix(path, b.dir.data()) && strings.HasSuffix(path, " (deleted)") {
+			t.Errorf("%s is still open", path)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(b.dir.data(), "orders-0")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the directory of the partition is not removed: %v", err)
 	}
 }
 

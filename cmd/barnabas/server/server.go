@@ -299,6 +299,15 @@ func EffectiveConfig(c *config.Config) string {
 
 // Close stops the broker and records a clean shutdown. If ctx ends first, the next start has to run recovery.
 func (s *Server) Close(ctx context.Context) error {
+	return s.close(ctx, func() error { return s.logs.Close(ctx) })
+}
+
+// Discard is Close for a test broker that removes its data directories next. It does not complete the files of the logs.
+func (s *Server) Discard(ctx context.Context) error {
+	return s.close(ctx, func() error { return s.logs.Discard() })
+}
+
+func (s *Server) close(ctx context.Context, closeLogs func() error) error {
 	if s.closed {
 		return nil
 	}
@@ -315,7 +324,7 @@ func (s *Server) Close(ctx context.Context) error {
 		if s.apache != nil && s.apache.store != nil {
 			s.logs.NoteBrokerEpoch(s.apache.store.BrokerEpoch())
 		}
-		errs = append(errs, s.logs.Close(ctx))
+		errs = append(errs, closeLogs())
 	}
 	if s.store != nil {
 		errs = append(errs, s.store.Close())
