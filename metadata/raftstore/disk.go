@@ -88,9 +88,9 @@ func (f *diskFile) Sync() error {
 // unsyncedDisk is the file system for Options.NoSync.
 type unsyncedDisk struct{ disk }
 
-// Create implements types.VFS.
-func (d unsyncedDisk) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	return unsynced(d.disk.Create(dir, name, size))
+// Create implements types.VFS. It does not preallocate the file, because that only makes syncs faster.
+func (d unsyncedDisk) Create(dir, name string, _ uint64) (types.WritableFile, error) {
+	return unsynced(d.disk.Create(dir, name, 0))
 }
 
 // OpenWriter implements types.VFS.

@@ -220,6 +220,9 @@ func (s *metaStore) writeLocked(content metaContent) error {
 	}
 	// Pad to whole blocks, so that later writes go to blocks that already exist. The type disk explains why that matters.
 	padding := -(metaHeaderSize + len(payload)) & (metaBlockSize - 1)
+	if s.noSync {
+		padding = 0
+	}
 	if _, err := f.WriteAt(slices.Concat(head[:], payload, make([]byte, padding)), 0); err != nil {
 		return err
 	}

@@ -68,7 +68,6 @@ type Options struct {
 	// FS is the file system for the log's files; the real disk.
 	FS types.VFS
 	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
-	// SegmentBytes then defaults to 64 KiB, because a new file is preallocated to its full size.
 	NoSync bool
 
 	// Forming is called every ten seconds once this node has waited longer than FormingAfter (default 30 s) for the other
@@ -88,9 +87,6 @@ func (o *Options) setDefaults() {
 	}
 	if o.SnapshotThreshold == 0 {
 		o.SnapshotThreshold = 4096
-	}
-	if o.SegmentBytes == 0 && o.NoSync {
-		o.SegmentBytes = 64 << 10
 	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = 4 << 20
