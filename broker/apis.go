@@ -36,7 +36,7 @@ type handlers struct {
 	table        []api
 	apis         *apiIndex // the rows of the field table, indexed by API key
 
-	apiVersions atomic.Pointer[encodedAPIVersions]
+	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
 }
 
 // api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics, docs/protocol-support.md and the tests

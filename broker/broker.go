@@ -163,6 +163,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if b.telemetry, err = telemetry.New(opts.Config.Broker().Telemetry, b.Logger); err != nil {
 		return nil, err
 	}
+	b.apiVersions.Store(b.supportedVersions())
 	if err := b.readSecret(); err != nil {
 		return nil, err
 	}

@@ -1,8 +1,7 @@
 package broker
 
 import (
-	"sync/atomic"
-	"weak"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/server"
@@ -41,7 +40,7 @@ func (h *handlers) handleAPIVersions(r *server.Request) {
 	case req.ClusterID != nil && r.Conn.Authenticated() && (string(req.ClusterID) != image.ClusterID() || req.NodeID != h.NodeID):
 		resp.ErrorCode = protocol.ErrRebootstrapRequired
 	default:
-		r.Encoded = append(r.BeginResponse(r.Version >= 3), h.apiVersionsBody(image, r.Version)...)
+		r.Encoded = h.apiVersionsResponse(image).AppendTo(slices.Grow(r.BeginResponse(r.Version >= 3), apiVersionsBytes), r.Version)
 		r.ReplyEncoded()
 		return
 	}
@@ -49,33 +48,31 @@ func (h *handlers) handleAPIVersions(r *server.Request) {
 	r.ReplyEncoded()
 }
 
-// encodedAPIVersions caches the encoded answers to ApiVersions, by version, because nearly every connection begins with
-// this request. While the broker runs, the answers change only with the metadata image.
-type encodedAPIVersions struct {
-	image  weak.Pointer[metadata.Image]
-	bodies []atomic.Pointer[[]byte] // indexed by version; an entry is nil until a client asks for that version
-}
+// apiVersionsBytes is enough room for the body of an answer to ApiVersions.
+const apiVersionsBytes = 1024
 
-// apiVersionsBody returns the encoded body of a successful ApiVersions response. The bytes are cached and shared, so the
-// caller must not modify them.
-func (h *handlers) apiVersionsBody(image *metadata.Image, version int16) []byte {
-	known := h.apiVersions.Load()
-	if known == nil || known.image.Value() != image {
-		versions := h.apis.lookup(protocol.KeyAPIVersions).Max + 1
-		known = &encodedAPIVersions{image: weak.Make(image), bodies: make([]atomic.Pointer[[]byte], versions)}
-		h.apiVersions.Store(known)
-	}
-	if body := known.bodies[version].Load(); body != nil {
-		return *body
-	}
-	body := h.apiVersionsResponse(image).AppendTo(make([]byte, 0, 1024), version)
-	known.bodies[version].Store(&body)
-	return body
-}
-
-// apiVersionsResponse returns the answer that lists the APIs of this broker.
+// apiVersionsResponse returns the answer that lists the APIs and features of this broker. Nearly every connection begins
+// with this request, so the answer is cached, and the caller must not modify it. Only the finalized features and their
+// epoch, which is the version of the image, change while the broker runs.
 func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersionsResponse {
-	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: image.Version(), APIs: make([]protocol.APIVersionRange, 0, len(h.table))}
+	known := h.apiVersions.Load()
+	if known.FinalizedFeaturesEpoch == image.Version() {
+		return known
+	}
+	names := image.Features()
+	resp := &protocol.APIVersionsResponse{APIs: known.APIs, SupportedFeatures: known.SupportedFeatures,
+		FinalizedFeaturesEpoch: image.Version(), FinalizedFeatures: make([]protocol.FinalizedFeature, len(names))}
+	for i, name := range names {
+		level := image.Feature(name)
+		resp.FinalizedFeatures[i] = protocol.FinalizedFeature{Name: name, Min: level, Max: level}
+	}
+	h.apiVersions.Store(resp)
+	return resp
+}
+
+// supportedVersions returns the part of the answer to ApiVersions that does not depend on the metadata.
+func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
+	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1, APIs: make([]protocol.APIVersionRange, 0, len(h.table))}
 	for i := range h.table {
 		a := &h.table[i]
 		if !h.telemetry.Enabled() && (a.Key == protocol.KeyGetTelemetrySubscriptions || a.Key == protocol.KeyPushTelemetry) {
@@ -85,10 +82,6 @@ func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersi
 	}
 	for _, f := range SupportedFeatures() {
 		resp.SupportedFeatures = append(resp.SupportedFeatures, protocol.SupportedFeature{Name: f.Name, Min: f.Min, Max: f.Max})
-	}
-	for _, name := range image.Features() {
-		level := image.Feature(name)
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, protocol.FinalizedFeature{Name: name, Min: level, Max: level})
 	}
 	return resp
 }
