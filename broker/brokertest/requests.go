@@ -266,6 +266,7 @@ func (b *Broker) RecordRequests(t testing.TB) {
 	t.Cleanup(func() {
 		b.recorder.on.Store(false)
 		if t.Failed() {
+			t.Log("Requests to the broker:")
 			for _, r := range b.recorder.all() {
 				t.Log(r)
 			}

@@ -116,7 +116,7 @@ func TestGoExampleOfTestingRuns(t *testing.T) {
 	e.files["go.sum"] = string(sum)
 	e.files["go.mod"] = strings.Replace(string(mod), "module "+module, "module example.com/orders", 1) +
 		fmt.Sprintf("\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, repository)
-	e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off"})
+	checkRequestsArePrinted(t, e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off"}))
 }
 
 func TestPythonExampleOfTestingRuns(t *testing.T) {
