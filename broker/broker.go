@@ -58,6 +58,9 @@ type Options struct {
 	Intercept func(r *server.Request, handle func(*server.Request))
 	// Clock is for tests that advance time. Logs must use the same clock.
 	Clock *clock.Clock
+	// Ports is for tests that start a broker again on the ports that the system chose before. It has the ports of listeners
+	// that are configured with port 0, by listener name.
+	Ports map[string]int
 	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
 	// clients cannot tell which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
 	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,7 @@ func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *sec
 	if err != nil {
 		return nil, err
 	}
+	l.Port = cmp.Or(l.Port, b.opts.Ports[l.Name])
 	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: loginsOf(b.listeners, (*security.Listener).Bearer),
 		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
 	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -26,6 +27,7 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %w", cfg.Name, err)
 	}
+	cfg.Port = cmp.Or(cfg.Port, b.opts.Ports[cfg.Name])
 	l := &listener{name: cfg.Name, cfg: cfg, security: authentication, advertisedHost: cfg.AdvertisedHost, advertisedPort: cfg.AdvertisedPort}
 	o := server.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
 	c := b.Config()

@@ -24,11 +24,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,9 +52,10 @@ type Broker struct {
 	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
 
 	// To access the fields below, call Broker.lock or hold cluster.changing exclusively.
-	mu    sync.Mutex
-	ports []string // configuration overrides that make a restart use the same ports
-	held  []func() // functions that release the ports reserved while the broker is stopped
+	mu     sync.Mutex
+	config *config.Config // loaded from the options; nil if the next start has to load it
+	ports  map[string]int // by listener name; a restart uses the same ports
+	held   []func()       // functions that release the ports reserved while the broker is stopped
 }
 
 // Start starts a broker that ends with the test. Each option is a Kafka configuration,
@@ -118,8 +117,8 @@ func withDefaults(dir string, options []string) []string {
 	}, options...)
 }
 
-func (b *Broker) start() error {
-	c, err := config.Load(config.Options{Overrides: slices.Concat(b.options, b.ports), SecureListeners: true})
+func (b *Broker) loadConfig() error {
+	c, err := config.Load(config.Options{Overrides: b.options, SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)
 	}
@@ -128,13 +127,24 @@ func (b *Broker) start() error {
 			return fmt.Errorf("configuration of the broker: %s", note)
 		}
 	}
+	b.config = c
+	return nil
+}
+
+func (b *Broker) start() error {
+	if b.config == nil {
+		if err := b.loadConfig(); err != nil {
+			return err
+		}
+	}
 	var log *slog.Logger
 	if b.t != nil {
 		log = slog.New(slog.NewTextHandler(testWriter{b.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	} else {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
-	s, err := server.Open(context.Background(), server.Options{Config: c, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(), FS: &b.disk, NoSync: true})
+	s, err := server.Open(context.Background(), server.Options{Config: b.config, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(),
+		FS: &b.disk, Ports: b.ports, NoSync: true})
 	if err != nil {
 		return fmt.Errorf("start the broker: %w", err)
 	}
@@ -205,41 +215,30 @@ func (b *Broker) lock() (unlock func()) {
 	}
 }
 
-// halt stops the broker, and keeps its ports for resume.
-func (b *Broker) halt() error { return b.haltWith((*server.Server).Close) }
+// halt stops the broker, and keeps its ports for resume. That loads the configuration again, because config providers may
+// have new values.
+func (b *Broker) halt() error {
+	b.config = nil
+	return b.haltWith((*server.Server).Close)
+}
 
-// discard is halt for a broker whose data is removed next.
+// discard is halt for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
 func (b *Broker) discard() error { return b.haltWith((*server.Server).Discard) }
 
 func (b *Broker) haltWith(end func(*server.Server, context.Context) error) error {
-	var bound []string // the addresses that the broker listens on
-	entry := func(l config.Listener, address string) string {
-		port := strconv.Itoa(l.Port)
-		if address != "" { // empty for the controller listener, which the broker does not own
-			bound = append(bound, address)
-			_, port, _ = net.SplitHostPort(address)
-		}
-		return l.Name + "://" + net.JoinHostPort(l.Host, port)
-	}
-	addresses := map[string]string{}
-	for _, l := range b.Broker().Listeners() {
-		addresses[l.Name] = l.Address
-	}
-	var listeners, http []string
-	for _, l := range b.Broker().Config().Broker().Listeners {
-		listeners = append(listeners, entry(l, addresses[l.Name]))
-	}
+	addresses := b.Broker().Addresses()
 	for _, l := range b.Broker().Config().Broker().HTTPListeners {
-		http = append(http, entry(l, b.Broker().HTTPAddress(l.Name)))
+		addresses[l.Name] = b.Broker().HTTPAddress(l.Name)
 	}
-	b.ports = []string{"listeners=" + strings.Join(listeners, ","), "barnabas.http.listeners=" + strings.Join(http, ",")}
 	if err := b.stopWith(end); err != nil {
 		return err
 	}
 	// Reserve the ports. Otherwise another process could take one before the broker listens on it again, or a reconnecting
 	// client could get it as its own ephemeral port and connect to itself.
-	for _, address := range bound {
+	b.ports = map[string]int{}
+	for name, address := range addresses {
 		if at, err := netip.ParseAddrPort(address); err == nil {
+			b.ports[name] = int(at.Port())
 			if release, err := platform.HoldPort(at); err == nil {
 				b.held = append(b.held, release)
 			}

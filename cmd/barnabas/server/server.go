@@ -46,6 +46,8 @@ type Options struct {
 	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
 	Clock *clock.Clock
 	FS    log.FS
+	// Ports has the ports on which a test broker listened before; see [broker.Options].
+	Ports map[string]int
 	// NoSync is for a test broker, whose data need not survive a power failure. The embedded store then does not sync to
 	// disk.
 	NoSync bool
@@ -195,6 +197,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		OnServing:   func(b *broker.Broker) { running.Store(b) },
 		Intercept:   opts.Intercept,
 		Clock:       opts.Clock,
+		Ports:       opts.Ports,
 	})
 	if err != nil {
 		return nil, err
