@@ -17,17 +17,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 )
 
 const (
-	brokers     = 100
-	records     = 100_000
-	recordBytes = 100
-	rounds      = 11 // of the many records
-	sliceRounds = 5  // of each size in measureSlices
+	brokers = 100
+	records = 100_000
+	rounds  = 9 // of each way to produce the records
 )
 
 // broker is a running broker of either kind. Its topics have one partition, and are created at their first use.
@@ -55,23 +52,6 @@ func startFake(b *testing.B) broker {
 	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }}
 }
 
-// startSink starts a kfake that acknowledges records without checking or keeping them. The time that it takes is
-// nearly all the client's own.
-func startSink(b *testing.B) broker {
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		b.Fatal(err)
-	}
-	c.ControlKey(int16(kmsg.Produce), func(request kmsg.Request) (kmsg.Response, error, bool) {
-		c.KeepControl()
-		asked, response := request.(*kmsg.ProduceRequest).Topics[0], request.ResponseKind().(*kmsg.ProduceResponse)
-		partitions := []kmsg.ProduceResponseTopicPartition{kmsg.NewProduceResponseTopicPartition()}
-		response.Topics = []kmsg.ProduceResponseTopic{{Topic: asked.Topic, TopicID: asked.TopicID, Partitions: partitions}}
-		return response, nil, true
-	})
-	return broker{address: c.ListenAddrs()[0], stop: c.Close}
-}
-
 // samples are the times of one step. Those of the processor are of the whole process, with the client.
 type samples struct {
 	wall      []time.Duration
@@ -89,6 +69,15 @@ func (s *samples) median() time.Duration { return slices.Sorted(slices.Values(s.
 
 func (s *samples) String() string {
 	return fmt.Sprintf("%.2f ms (%.2f)", s.median().Seconds()*1000, s.processor.Seconds()*1000/float64(len(s.wall)))
+}
+
+// above returns what each round took more than the same round of floor.
+func (s *samples) above(floor *samples) *samples {
+	more := &samples{processor: s.processor - floor.processor}
+	for i, wall := range s.wall {
+		more.wall = append(more.wall, wall-floor.wall[i])
+	}
+	return more
 }
 
 func processorTime() time.Duration {
@@ -137,95 +126,121 @@ func orders(size int) [][]byte {
 	return values
 }
 
-// measureSlices measures one call of ProduceSync with all records, for new brokers of both kinds in turn. The client does not
-// compress, as with the defaults of Apache Kafka's client and librdkafka. So it does less work, and the brokers get more bytes.
-func measureSlices(b *testing.B, size int) (ours, fake *samples) {
-	values := orders(size)
-	round := func(s *samples, to broker) {
-		defer to.stop()
-		client := connect(b, to, kgo.ProducerBatchCompression(kgo.NoCompression()))
-		defer client.Close()
-		produce(b, client, values[:1])
-		all := make([]*kgo.Record, len(values))
-		for i, value := range values {
-			all[i] = kgo.SliceRecord(value)
-		}
-		runtime.GC()
-		s.measure(func() {
-			if err := client.ProduceSync(b.Context(), all...).FirstErr(); err != nil {
-				b.Fatal(err)
+// The sides of the comparison.
+const (
+	ours = iota
+	fake
+	floor
+	sides
+)
+
+var starts = [sides]func(*testing.B) broker{ours: startOurs, fake: startFake, floor: startFloor}
+
+// turns returns the order of the sides in a round. All six orders are used in turn, because a side finds the processor's
+// caches as the one before it has left them.
+func turns(round int) [sides]int {
+	first, step := round%sides, 1+round/sides%2
+	return [sides]int{first, (first + step) % sides, (first + 2*step) % sides}
+}
+
+// way is one way to produce the many records. It is the same for all sides.
+type way struct {
+	name      string
+	valueSize int
+	// slice means that the records are allocated before the clock starts, and are given to one call of ProduceSync.
+	slice   bool
+	options []kgo.Opt
+}
+
+var (
+	// Apache Kafka's client and librdkafka do not compress by default. The client then does less work, and the brokers get
+	// more bytes.
+	uncompressed = kgo.ProducerBatchCompression(kgo.NoCompression())
+
+	ways = []way{
+		{"100 bytes, franz-go's defaults", 100, false, nil},
+		{"100 bytes, one uncompressed slice", 100, true, []kgo.Opt{uncompressed}},
+		{"1000 bytes, one uncompressed slice", 1000, true, []kgo.Opt{uncompressed}},
+	}
+)
+
+// measure produces the records to a new broker of each side in each round.
+func (w way) measure(b *testing.B) (took [sides]samples) {
+	values := orders(w.valueSize)
+	for round := range rounds {
+		for _, side := range turns(round) {
+			to := starts[side](b)
+			client := connect(b, to, w.options...)
+			produce(b, client, values[:1])
+			run := func() { produce(b, client, values) }
+			if w.slice {
+				all := make([]*kgo.Record, len(values))
+				for i, value := range values {
+					all[i] = kgo.SliceRecord(value)
+				}
+				run = func() {
+					if err := client.ProduceSync(b.Context(), all...).FirstErr(); err != nil {
+						b.Fatal(err)
+					}
+				}
 			}
-		})
-		to.reset() // frees the records
+			runtime.GC()
+			took[side].measure(run)
+			client.Close()
+			to.reset() // frees the records
+			to.stop()
+		}
 	}
-	ours, fake = new(samples), new(samples)
-	for range sliceRounds {
-		round(ours, startOurs(b))
-		round(fake, startFake(b))
-	}
-	return ours, fake
+	return took
 }
 
-type side struct {
-	begin                      func(*testing.B) broker
-	running                    []broker
-	start, first, many, resets samples
-	heapMB                     float64 // of each broker
-}
-
-// BenchmarkSideBySide prints a table; it is run once. After the starts, the two sides take turns.
+// BenchmarkSideBySide prints a table; it is run once. After the starts, the sides take turns.
 func BenchmarkSideBySide(b *testing.B) {
-	values := orders(recordBytes)
-	ours, fake := &side{begin: startOurs}, &side{begin: startFake}
-	sides := []*side{ours, fake}
-	for _, s := range sides {
-		s.begin(b).stop() // what a process does only once
+	var (
+		running              [sides][]broker
+		start, first, resets [sides]samples
+		heapMB               [sides]float64 // of each broker
+	)
+	for side, begin := range starts {
+		begin(b).stop() // what a process does only once
 		before := heapBytes()
 		for range brokers {
-			s.start.measure(func() { s.running = append(s.running, s.begin(b)) })
+			start[side].measure(func() { running[side] = append(running[side], begin(b)) })
 		}
-		s.heapMB = (heapBytes() - before) / brokers / 1e6
+		heapMB[side] = (heapBytes() - before) / brokers / 1e6
 	}
-	var alone samples
-	sink := startSink(b)
-	defer sink.stop()
-	for i := range brokers {
-		if i < rounds {
-			client := connect(b, sink)
-			produce(b, client, values[:1])
-			runtime.GC()
-			alone.measure(func() { produce(b, client, values) })
-			client.Close()
-		}
-		for _, s := range sides {
-			client := connect(b, s.running[i])
-			s.first.measure(func() { produce(b, client, values[:1]) })
-			if i < rounds {
-				runtime.GC()
-				s.many.measure(func() { produce(b, client, values) })
-			}
-			s.resets.measure(s.running[i].reset) // while the client is connected
+	one := orders(100)[:1]
+	for round := range brokers {
+		for _, side := range turns(round) {
+			to := running[side][round]
+			client := connect(b, to)
+			first[side].measure(func() { produce(b, client, one) })
+			resets[side].measure(to.reset) // while the client is connected
 			client.Close()
 		}
 	}
-	for _, running := range slices.Concat(ours.running, fake.running) {
-		running.stop()
+	for _, each := range slices.Concat(running[:]...) {
+		each.stop()
 	}
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	row := func(what string, ours, fake any, goal string, holds bool) {
-		fmt.Fprintf(table, "%s\t%v\t%v\t%s\t%s\n", what, ours, fake, goal, map[bool]string{true: "holds", false: "MISSED"}[holds])
+	row := func(what string, ours, fake, floor any, goal string, holds bool) {
+		fmt.Fprintf(table, "%s\t%v\t%v\t%v\t%s\t%s\n", what, ours, fake, floor, goal, map[bool]string{true: "holds", false: "MISSED"}[holds])
 	}
-	fmt.Fprintln(table, "\nmedian time (mean processor time of the process)\tbrokertest\tkfake\tgoal\t")
-	row(fmt.Sprintf("Start, %d brokers", brokers), &ours.start, &fake.start, "5 ms", ours.start.median() <= 5*time.Millisecond)
-	row("heap of each", fmt.Sprintf("%.2f MB", ours.heapMB), fmt.Sprintf("%.2f MB", fake.heapMB), "0.5 MB", ours.heapMB <= 0.5)
-	row("first acknowledged produce", &ours.first, &fake.first, "kfake's", ours.first.median() <= fake.first.median())
-	row(fmt.Sprintf("%d records of %d bytes", records, recordBytes), &ours.many, &fake.many, "half of kfake's", ours.many.median() <= fake.many.median()/2)
-	for _, size := range []int{recordBytes, 10 * recordBytes} {
-		ours, fake := measureSlices(b, size)
-		row(fmt.Sprintf("%d of %d bytes, one uncompressed slice", records, size), ours, fake, "half of kfake's", ours.median() <= fake.median()/2)
+	// The goals are for the whole time. The second row tells how much of it a broker can change.
+	rowsWithFloor := func(what string, s [sides]samples, goal string, most time.Duration) {
+		row(what, &s[ours], &s[fake], &s[floor], goal, s[ours].median() <= most)
+		fmt.Fprintf(table, "    above the floor\t%v\t%v\t\t\t\n", s[ours].above(&s[floor]), s[fake].above(&s[floor]))
 	}
-	row("Reset", &ours.resets, &fake.resets, "5 ms", ours.resets.median() <= 5*time.Millisecond)
+	fmt.Fprintln(table, "\nmedian time (mean processor time of the process)\tbrokertest\tkfake\tfloor\tgoal\t")
+	row(fmt.Sprintf("Start, %d brokers", brokers), &start[ours], &start[fake], "", "5 ms", start[ours].median() <= 5*time.Millisecond)
+	row("heap of each", fmt.Sprintf("%.2f MB", heapMB[ours]), fmt.Sprintf("%.2f MB", heapMB[fake]), "", "0.5 MB", heapMB[ours] <= 0.5)
+	row("Reset", &resets[ours], &resets[fake], "", "5 ms", resets[ours].median() <= 5*time.Millisecond)
+	rowsWithFloor("first acknowledged produce", first, "kfake's", first[fake].median())
+	for _, w := range ways {
+		took := w.measure(b)
+		rowsWithFloor(fmt.Sprintf("%d records of %s", records, w.name), took, "half of kfake's", took[fake].median()/2)
+	}
 	table.Flush()
-	fmt.Printf("The client alone, with a broker that only acknowledges, takes %v for the %d records.\n", &alone, records)
+	fmt.Println("The floor is the same client with a server that only reads requests and acknowledges them.")
 }
