@@ -85,11 +85,33 @@ func (a *apacheControllers) dial(ctx context.Context, address string) (kraftstor
 	return conn, nil
 }
 
-// clusterID asks the controllers for the id of their cluster.
+// awaitClusterID asks the controllers for the id of their cluster until one tells it, or ctx ends. A controller that has
+// just started answers UNSUPPORTED_VERSION until the quorum has a leader and it has read the metadata.
+func (a *apacheControllers) awaitClusterID(ctx context.Context, logger *slog.Logger) (string, error) {
+	for warned := time.Now(); ; {
+		id, err := a.clusterID(ctx)
+		if err == nil || errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+			return id, err
+		}
+		if time.Since(warned) > 5*time.Second {
+			logger.Warn("Waiting for a controller that tells the id of the cluster", "err", err)
+			warned = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+// clusterID asks each controller once for the id of the cluster.
 func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 	const ofControllers = 2 // endpoint type
 	var failures []error
 	for _, address := range a.addresses {
+		ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
+		defer cancel()
 		conn, err := a.dial(ctx, address)
 		if err != nil {
 			failures = append(failures, err)
@@ -118,7 +140,7 @@ func (s *Server) openApache(ctx context.Context, c *config.Config, schema metada
 	id := s.logs.ClusterID()
 	if id == "" {
 		var err error
-		if id, err = s.apache.clusterID(ctx); err != nil {
+		if id, err = s.apache.awaitClusterID(ctx, logger); err != nil {
 			return err
 		}
 	}
