@@ -59,6 +59,8 @@ type BrokerOptions struct {
 	// SASLPort, if not 0, is the port of a second listener, AnyPort for a free one: SASL_PLAINTEXT, with PLAIN for User:adminplain, whose password is
 	// admin-secret, and SCRAM for those whose credentials a test creates.
 	SASLPort int
+
+	classPath string // instead of the usual one; set by Cache.ForLongRun
 }
 
 // AnyPort stands for a free port; Broker.Options has the one that was taken.
@@ -278,12 +280,13 @@ func (b *Broker) prepareApache(controllerPort, zookeeperPort int) error {
 	if err != nil {
 		return err
 	}
-	classPath := logging + ":" + filepath.Join(libs, "*")
+	classPath := cmp.Or(b.Options.classPath, logging+":"+filepath.Join(libs, "*"))
+	firstDir, _, _ := strings.Cut(config["log.dirs"], ",")
 	if ownZooKeeper {
 		if b.zookeeper, err = runZooKeeper(b.Options.Dir, classPath, fmt.Sprintf("127.0.0.1:%d", zookeeperPort), nil); err != nil {
 			return err
 		}
-	} else if _, err := os.Stat(filepath.Join(b.DataDir, "meta.properties")); err != nil && !overZK {
+	} else if _, err := os.Stat(filepath.Join(cmp.Or(firstDir, b.DataDir), "meta.properties")); err != nil && !overZK {
 		if err := run(b.Options.Dir, "java", slices.Concat(ToolJVM, []string{"-cp", classPath,
 			"kafka.tools.StorageTool", "format", "-t", cmp.Or(b.Options.ClusterID, clusterIDForAll), "-c", path})...); err != nil {
 			return err

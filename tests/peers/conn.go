@@ -81,6 +81,25 @@ func (c *Conn) Call(req kmsg.Request, resp kmsg.Response) error {
 	return c.Receive(resp)
 }
 
+// BrokersAt returns the ids of the brokers that the broker at an address names to clients: those that are not fenced.
+func BrokersAt(addr string) (ids []int32, err error) {
+	c, err := Dial(addr, "brokers")
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = 7, []kmsg.MetadataRequestTopic{}
+	resp := kmsg.NewPtrMetadataResponse()
+	if err := c.Call(req, resp); err != nil {
+		return nil, err
+	}
+	for _, b := range resp.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	return ids, nil
+}
+
 // ListOffset asks for the offset at a timestamp, or at an end: -2 is the first, -1 one past
 // the last.
 func (c *Conn) ListOffset(tp protocol.TopicPartition, timestamp int64) (int64, protocol.ErrorCode, error) {

@@ -61,14 +61,25 @@ func holdPort(number int) (*heldPort, error) {
 
 // FreePorts returns ports of 127.0.0.1 that nobody uses or holds right now.
 func FreePorts(count int) ([]int, error) {
+	ports, release, err := HoldPorts(count)
+	if err == nil {
+		release()
+	}
+	return ports, err
+}
+
+// HoldPorts returns free ports of 127.0.0.1. Until release is called, brokers can listen on them and no other test is given them.
+func HoldPorts(count int) (ports []int, release func(), err error) {
 	held, err := holdPorts(count)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var ports []int
 	for _, p := range held {
 		ports = append(ports, p.number)
-		p.release()
 	}
-	return ports, nil
+	return ports, func() {
+		for _, p := range held {
+			p.release()
+		}
+	}, nil
 }
