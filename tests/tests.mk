@@ -103,13 +103,17 @@ console-pictures: ## the pictures in docs/console.md, by a headless Chromium
 	go test ./broker/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
-.PHONY: suites suites-short
+.PHONY: suites suites-short kraft-suites
 
 suites: ## the test suites of other clients, and Apache Kafka's integration tests, against Barnabas; see tests/suites
 	go run ./tests/suites $(SUITES_FLAGS)
 
 suites-short: ## franz-go's, and some classes of Apache Kafka's
 	go run ./tests/suites -suites kgo,apache-kafka -short $(SUITES_FLAGS)
+
+kraft-suites: ## franz-go's and librdkafka's under a controller of Apache Kafka: on three of its brokers, only to compare, then on two of them and a Barnabas
+	-go run ./tests/suites -suites kgo,librdkafka -broker apache-4.4.0,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
+	go run ./tests/suites -suites kgo,librdkafka -broker barnabas,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
 
 ROBUSTNESS_FLAGS ?=
 
@@ -187,7 +191,7 @@ UPGRADE_FROM ?= d7e76b5d774d5ed4baeb513935f8eda633794d58
 upgrade-test: ## three brokers of an earlier revision are upgraded under load, downgraded, and upgraded again
 	$(FAULTS) -upgrade-from $(UPGRADE_FROM) $(CLUSTER_FLAGS)
 
-.PHONY: zookeeper-faults zookeeper-soak zookeeper-replace zookeeper-upgrade kraft-faults kraft-replace
+.PHONY: zookeeper-faults zookeeper-soak zookeeper-replace zookeeper-upgrade kraft-faults kraft-soak kraft-replace
 
 # Faults of the clusters on ZooKeeper.
 ZOOKEEPER := $(FAULTS) -zookeeper -victim turn -only kill,killTwo,freeze,stop,pause,deposeController,cutOff,loseZooKeeper
@@ -201,6 +205,12 @@ zookeeper-soak: ## a Barnabas and two brokers of Apache Kafka on one ZooKeeper, 
 
 kraft-faults: ## a Barnabas and two brokers of Apache Kafka under three controllers of Apache Kafka: brokers and controllers are killed and frozen
 	$(FAULTS) -controllers 3 -apache apache-4.4.0 -broker barnabas,apache-4.4.0,apache-4.4.0 -only kill,killTwo,freeze,stop,killController -n 20 $(CLUSTER_FLAGS)
+
+KRAFT_SOAK_FLAGS ?= -d 1h
+
+kraft-soak: ## the same cluster with networks and disks of its own, for an hour: also partitions, full disks and failovers of the controller; needs root
+	$(FAULTS) -machines -controllers 3 -apache apache-4.4.0 -broker barnabas,apache-4.4.0,apache-4.4.0 -rate 10 -producers 2 -patience 10m \
+		-only kill,killTwo,freeze,stop,killController,freezeController,isolateController,partControllers,isolate,partPair,fullDisk $(KRAFT_SOAK_FLAGS)
 
 kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours under load, one after the other, and back
 	$(FAULTS) -controllers 3 -replace $(CLUSTER_FLAGS)

@@ -29,15 +29,16 @@ type fault struct {
 type needs int
 
 const (
-	machines  needs = 1 << iota // -machines
-	zookeeper                   // -zookeeper
-	others                      // three brokers or more: two go on while one is away
-	onlyOurs                    // no broker of Apache Kafka
+	machines    needs = 1 << iota // -machines
+	zookeeper                     // -zookeeper
+	others                        // three brokers or more: two go on while one is away
+	onlyOurs                      // no broker of Apache Kafka
+	controllers                   // three or more that are no brokers
 )
 
 func (n needs) String() string {
 	var names []string
-	for i, name := range []string{"-machines", "-zookeeper", "three brokers", "only brokers of Barnabas"} {
+	for i, name := range []string{"-machines", "-zookeeper", "three brokers", "only brokers of Barnabas", "-controllers 3"} {
 		if n&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -61,6 +62,47 @@ func startIfEnded(n *cluster.Node) error {
 // freeze stops the process until heal. A leader that wakes up still believes that it leads.
 func freeze(_ *run, n *cluster.Node) (func() error, error) {
 	return func() error { return n.Signal(syscall.SIGCONT) }, n.Signal(syscall.SIGSTOP)
+}
+
+// failOver has a fault happen to the active controller, and waits until another one has taken over.
+func failOver(start func(*run, *cluster.Node) (func() error, error)) func(*run, *cluster.Node) (func() error, error) {
+	return func(r *run, _ *cluster.Node) (func() error, error) {
+		old, err := r.c.Controller()
+		if err != nil {
+			return nil, err
+		}
+		heal, err := start(r, old)
+		if err != nil {
+			return nil, err
+		}
+		successor, err := r.c.WaitForSuccessor(old)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Printf("   node %d leads the metadata instead of node %d\n", successor.ID, old.ID)
+		return heal, nil
+	}
+}
+
+// isolate takes the machine off the network until heal.
+func isolate(_ *run, n *cluster.Node) (func() error, error) {
+	return func() error { return n.Isolate(false) }, n.Isolate(true)
+}
+
+// fillDisk leaves no room on one of the broker's disks until heal.
+func fillDisk(r *run, n *cluster.Node) (func() error, error) {
+	free, err := r.disk(n).Fill()
+	return func() error {
+		if !n.Kind.IsApache() {
+			return errors.Join(free(), startIfEnded(n))
+		}
+		// Apache Kafka takes a directory offline for good at the first failed write. It ends if that was its last one, or held the metadata.
+		if n.EndsWithin(time.Second) {
+			fmt.Printf("   broker %d has ended: %v\n", n.ID, n.Err())
+		}
+		n.Kill()
+		return errors.Join(free(), n.Start())
+	}, err
 }
 
 var faults = []fault{
@@ -94,6 +136,7 @@ var faults = []fault{
 		return startAgain(r, n), nil
 	}},
 	{name: "freeze", what: "SIGSTOP for up to 15 s", served: true, least: time.Second, most: 15 * time.Second, start: freeze},
+	{name: "freezeController", what: "SIGSTOP of the active controller until another leads; it wakes up as the old leader", needs: controllers, served: true, most: 10 * time.Second, start: failOver(freeze)},
 	{name: "stop", what: "a clean stop and start", served: true, most: 5 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		return startAgain(r, n), n.Stop(cluster.Patience)
 	}},
@@ -143,8 +186,13 @@ var faults = []fault{
 	{name: "deletions", what: "looks when DeleteRecords is answered while a follower is frozen", needs: others, onlyByName: true, start: checkDeletions},
 
 	// Networks.
-	{name: "isolate", what: "no connection between a broker and anything else", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: func(_ *run, n *cluster.Node) (func() error, error) {
-		return func() error { return n.Isolate(false) }, n.Isolate(true)
+	{name: "isolate", what: "no connection between a broker and anything else", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: isolate},
+	{name: "isolateController", what: "the same for the active controller, until another leads", needs: machines | controllers, served: true, most: 10 * time.Second, start: failOver(isolate)},
+	{name: "partControllers", what: "no connection between a broker and the controllers until it is fenced; clients and brokers still reach it", needs: machines | others | controllers, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
+		if err := n.CutFromControllers(true); err != nil {
+			return nil, err
+		}
+		return func() error { return n.CutFromControllers(false) }, r.c.WaitUntilFenced(n)
 	}},
 	{name: "partPair", what: "no connection between two brokers, which others still reach", needs: machines | others, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		other := r.c.Other(n)
@@ -162,10 +210,7 @@ var faults = []fault{
 	}},
 
 	// Disks.
-	{name: "fullDisk", what: "no byte is left on a disk for some seconds", needs: machines, least: time.Second, most: 10 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
-		free, err := r.disk(n).Fill()
-		return func() error { return errors.Join(free(), startIfEnded(n)) }, err
-	}},
+	{name: "fullDisk", what: "no byte is left on a disk for some seconds; Apache Kafka is restarted after", needs: machines, least: time.Second, most: 10 * time.Second, start: fillDisk},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after", needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		repair, err := n.FailLog(replicas, r.c.Random)
 		return func() error { return errors.Join(repair(), n.Stop(cluster.Patience), n.Start()) }, err

@@ -87,13 +87,14 @@ func main() {
 	flag.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
 	flag.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
 	flag.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
+	flag.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
 	flag.BoolVar(&s.keep, "keep", false, "keep the directory also when all is well")
 	flag.DurationVar(&s.hold, "hold", 0, "after a failure keep the brokers for so long, to look at them")
 	list := flag.Bool("list", false, "print the kinds of faults")
 	flag.Parse()
 	if *list {
 		for _, f := range faults {
-			fmt.Printf("%-16s %s", f.name, f.what)
+			fmt.Printf("%-17s %s", f.name, f.what)
 			if f.needs != 0 {
 				fmt.Printf(" (needs %s)", f.needs)
 			}
@@ -102,7 +103,7 @@ func main() {
 		return
 	}
 	if s.Machines && os.Getenv(insideVariable) == "" {
-		os.Exit(enter())
+		os.Exit(s.enter())
 	}
 	dir, err := os.MkdirTemp("", "barnabas-faults-")
 	if err != nil {
@@ -219,7 +220,7 @@ func (s *settings) chooseFaults() (chosen []fault, err error) {
 // offers says which faults the cluster can have.
 func (s *settings) offers() (has needs) {
 	for need, there := range map[needs]bool{
-		machines: s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3,
+		machines: s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3, controllers: s.Controllers >= 3,
 		onlyOurs: !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache),
 	} {
 		if there {
@@ -270,11 +271,20 @@ func (r *run) addLedgers(random *rand.Rand) error {
 
 const insideVariable = "BARNABAS_FAULTS_INSIDE"
 
-// enter builds the broker and runs this program again in namespaces of its own.
-func enter() int {
+// enter builds and installs the brokers, and runs this program again in namespaces of its own, which reach no registry.
+func (s *settings) enter() int {
 	cache, err := peers.OpenCache(nil)
 	if err != nil {
 		exit(err)
+	}
+	kinds := append(strings.Split(s.brokers, ","), s.apache)
+	if s.replace && s.Controllers > 0 && s.apache == "" {
+		kinds = append(kinds, string(peers.Apache44))
+	}
+	for _, kind := range kinds {
+		if err := cache.ForLongRun(peers.Kind(kind), new(peers.BrokerOptions)); err != nil {
+			exit(err)
+		}
 	}
 	program, err := cache.Barnabas()
 	if err == nil {

@@ -23,9 +23,9 @@ import (
 const toolVersion = "3.9.2"
 
 // brokerVersion is what the tests of a number take the broker for. Of two of them a part
-// applies below 4.0 only.
-func brokerVersion(number string) string {
-	if number == "0052" || number == "0092" {
+// applies below 4.0 only: it writes message formats that a broker of Apache Kafka 4 refuses.
+func (j *job) brokerVersion(number string) string {
+	if (number == "0052" || number == "0092") && !slices.ContainsFunc(j.kinds, peers.Kind.IsApache4) {
 		return "3.9.2"
 	}
 	return "4.3.1"
@@ -125,7 +125,7 @@ func (j *job) testRunner(lane int, addr, kafkaPath, number string) (map[string]r
 		return nil, err
 	}
 	src := filepath.Dir(j.program.dir)
-	env := append(os.Environ(), "RDKAFKA_TEST_CONF="+conf, "BROKERS="+addr, "TESTS="+number, "TEST_KAFKA_VERSION="+brokerVersion(number), "TEST_CONSUMER_GROUP_PROTOCOL="+j.protocol,
+	env := append(os.Environ(), "RDKAFKA_TEST_CONF="+conf, "BROKERS="+addr, "TESTS="+number, "TEST_KAFKA_VERSION="+j.brokerVersion(number), "TEST_CONSUMER_GROUP_PROTOCOL="+j.protocol,
 		"KAFKA_PATH="+kafkaPath, "LD_LIBRARY_PATH="+filepath.Join(src, "src")+":"+filepath.Join(src, "src-cpp"))
 	log := filepath.Join(j.dir, number+".log")
 	if err := runTestRunner(j.program.dir, log, env); err != nil {

@@ -10,6 +10,7 @@
 //	go run ./tests/suites -nodes 3                against a cluster, with the tests that need three replicas
 //	go run ./tests/suites -protocol consumer      librdkafka's consumers with KIP-848
 //	go run ./tests/suites -broker apache-3.9.2    against Apache Kafka, to prove the suites
+//	go run ./tests/suites -suites kgo -broker barnabas,apache-4.4.0,apache-4.4.0    these three brokers under a controller of Apache Kafka
 //	go run ./tests/suites -suites apache-kafka -run AclCommandTest    one class of Apache Kafka's
 //
 // The lists beside this file, <suite>.txt, name the tests that cannot pass yet, each with
@@ -41,7 +42,7 @@ func main() {
 
 func run() int {
 	var (
-		kind   = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, apache-3.9.2-zk")
+		kind   = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, apache-3.9.2-zk; or one for each broker of a cluster under a controller of Apache Kafka, with commas between")
 		names  = flag.String("suites", "", "suites to run, parted by commas; all by default: kgo, kafka-go, kafka-python, librdkafka, apache-kafka")
 		match  = flag.String("run", "", "only tests whose name matches this regular expression")
 		listed = flag.Bool("listed", false, "also run the tests that are listed as not able to pass")
@@ -60,6 +61,14 @@ func run() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
+	kinds, controller, err := parseBrokers(*kind)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 2
+	}
+	if controller != "" {
+		*nodes = len(kinds)
+	}
 	cache, err := peers.OpenCache(os.Stderr)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -67,19 +76,22 @@ func run() int {
 	}
 	var selected []*suite
 	for _, s := range allSuites() {
+		if s.noBroker && controller != "" {
+			continue // it cannot start such a cluster
+		}
 		if *names == "" || slices.Contains(strings.Split(*names, ","), s.name) {
 			selected = append(selected, s)
 		}
 	}
 	if len(selected) == 0 {
-		fmt.Fprintf(os.Stderr, "no suite among %q\n", *names)
+		fmt.Fprintf(os.Stderr, "no suite among %q runs against %s\n", *names, *kind)
 		return 2
 	}
 	if insideNetwork() {
 		err = bringUpLoopback()
 	} else {
 		// Here the registries can be reached, inside they cannot.
-		err = install(cache, peers.Kind(*kind), selected)
+		err = install(cache, kinds, selected)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -93,8 +105,8 @@ func run() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	r := &runner{cache: cache, kind: peers.Kind(*kind), dir: dir, wanted: wanted, withListed: *listed, short: *short, nodes: *nodes, protocol: *proto}
-	fmt.Fprintf(os.Stderr, "%s, logs in %s\n", r.kind, dir)
+	r := &runner{cache: cache, kind: kinds[0], kinds: kinds, controller: controller, dir: dir, wanted: wanted, withListed: *listed, short: *short, nodes: *nodes, protocol: *proto}
+	fmt.Fprintf(os.Stderr, "%s, logs in %s\n", *kind, dir)
 	var outcomes []*outcome
 	for _, s := range selected {
 		o, err := r.run(s)
@@ -115,15 +127,20 @@ func run() int {
 }
 
 // install fetches and builds all that the suites need.
-func install(cache *peers.Cache, kind peers.Kind, suites []*suite) error {
-	var err error
-	if kind.IsApache() {
-		_, err = cache.Jars(kind.Version())
-	} else {
-		_, err = cache.Barnabas()
-	}
-	if err != nil {
-		return err
+func install(cache *peers.Cache, kinds []peers.Kind, suites []*suite) error {
+	for _, kind := range kinds {
+		var err error
+		switch {
+		case !kind.IsApache():
+			_, err = cache.Barnabas()
+		case len(kinds) > 1:
+			err = cache.ForLongRun(kind, new(peers.BrokerOptions))
+		default:
+			_, err = cache.Jars(kind.Version())
+		}
+		if err != nil {
+			return err
+		}
 	}
 	for _, s := range suites {
 		if _, err := s.install(cache); err != nil {
@@ -136,7 +153,9 @@ func install(cache *peers.Cache, kind peers.Kind, suites []*suite) error {
 // runner runs suites one after the other, each against a broker of its own.
 type runner struct {
 	cache      *peers.Cache
-	kind       peers.Kind
+	kind       peers.Kind   // of the first broker
+	kinds      []peers.Kind // one for all brokers, or with a controller one for each
+	controller peers.Kind   // of a node that is no broker; "" if the brokers are controllers too
 	dir        string
 	wanted     *regexp.Regexp
 	withListed bool
@@ -151,6 +170,7 @@ type job struct {
 	suite    *suite
 	dir      string // for logs
 	brokers  []*peers.Broker
+	releases []func() // of the ports that are held
 	lanes    []string // addresses of the brokers that tests run against side by side
 	addr     string   // of the first broker
 	saslPort int      // of the first broker, if the suite wants one
@@ -162,7 +182,7 @@ type job struct {
 func (r *runner) run(s *suite) (*outcome, error) {
 	list := map[string]string{} // against Apache Kafka nothing is excused
 	var err error
-	if !r.kind.IsApache() {
+	if slices.Contains(r.kinds, peers.Barnabas) {
 		if list, err = readList(filepath.Join(r.cache.Root, "tests/suites", s.name+".txt")); err != nil {
 			return nil, err
 		}
@@ -183,9 +203,14 @@ func (r *runner) run(s *suite) (*outcome, error) {
 		for _, b := range j.brokers {
 			b.Close()
 		}
+		for _, release := range j.releases {
+			release()
+		}
 	}()
 	switch {
 	case s.noBroker:
+	case r.controller != "":
+		err = j.startUnderController()
 	case r.nodes > 1:
 		err = j.startCluster()
 	default:

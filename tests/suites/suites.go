@@ -103,7 +103,7 @@ func runKgo(j *job) ([]result, error) {
 	if j.short {
 		records = 5_000
 	}
-	return j.testProgram("kgo.log", 15*time.Minute, []string{
+	return j.testProgram("kgo.log", time.Duration(j.nodes)*15*time.Minute, []string{
 		fmt.Sprintf("KGO_TEST_SCRAM_SEEDS=127.0.0.1:%d", j.saslPort), "KGO_TEST_SCRAM=adminscram:admin-secret-256:256",
 		"KGO_SEEDS=" + j.addr, fmt.Sprint("KGO_TEST_RF=", j.nodes), fmt.Sprint("KGO_TEST_RECORDS=", records), "KGO_TEST_STABLE_FETCH=true",
 	}, "-test.run", exactly(names))

@@ -24,8 +24,8 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/peers"
 )
 
-// Patience is how long a wait for the cluster may take.
-const Patience = 3 * time.Minute
+// Patience is how long a wait for the cluster may take. It is not changed after Start.
+var Patience = 3 * time.Minute
 
 // Options say which nodes there are.
 type Options struct {
@@ -286,10 +286,12 @@ func (c *Cluster) WaitForTransactions() error {
 
 // CompareReplicas compares the replicas of topics, given with their numbers of partitions, on the disks of brokers that do not run.
 func (c *Cluster) CompareReplicas(topics map[string]int) error {
+	compared, size := 0, int64(0)
 	for topic, partitions := range topics {
 		for partition := range partitions {
 			var first replica
 			var holder *Node
+			holders := 0
 			for _, n := range c.Nodes() {
 				r, err := n.readReplica(topic, partition)
 				if err != nil {
@@ -298,18 +300,20 @@ func (c *Cluster) CompareReplicas(topics map[string]int) error {
 				if r.size == 0 {
 					continue // with more brokers than replicas, some have none
 				}
-				if holder == nil {
+				if holders++; holder == nil {
 					first, holder = r, n
 				}
 				if r != first {
 					return fmt.Errorf("%s-%d: the %d bytes of broker %d differ from the %d bytes of broker %d", topic, partition, r.size, n.ID, first.size, holder.ID)
 				}
 			}
-			if holder == nil {
-				return fmt.Errorf("%s-%d is on no disk", topic, partition)
+			if holders < c.replicas() {
+				return fmt.Errorf("%s-%d is on %d brokers, and has %d replicas", topic, partition, holders, c.replicas())
 			}
+			compared, size = compared+1, size+first.size
 		}
 	}
+	fmt.Printf("   the replicas of %d partitions with %d bytes are equal\n", compared, size)
 	return nil
 }
 

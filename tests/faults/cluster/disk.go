@@ -20,7 +20,7 @@ type Disk struct {
 const imageSize = 8 << 30 // sparse
 
 func newDisk(nodeDir string, number int, fileSystem bool) (*Disk, error) {
-	dir := filepath.Join(nodeDir, "data") // where package peers looks whether a directory of Apache Kafka is formatted
+	dir := filepath.Join(nodeDir, "data")
 	if number > 0 {
 		dir += fmt.Sprint("-", number+1)
 	}

@@ -147,10 +147,16 @@ func (n *Node) Start() error {
 	}
 	if !n.Kind.IsApache() {
 		config["barnabas.admin.listener"] = ""
+	} else if !n.cluster.ZooKeeper {
+		config["initial.broker.registration.timeout.ms"] = "600000" // on a busy machine the controllers can take minutes to start
+		config["log.cleaner.dedupe.buffer.size"] = "16777216"       // of the heap; 128 MiB by default
 	}
 	if n.cluster.Machines {
 		// Not "ip netns exec", which would keep the disks of other nodes mounted.
 		options.Wrap = []string{"nsenter", fmt.Sprint("--net=/run/netns/node", n.ID)}
+		if err := n.cache.ForLongRun(n.Kind, &options); err != nil {
+			return err
+		}
 	}
 	return n.untilStarted(func() (err error) {
 		n.Broker, err = n.cache.StartBroker(n.Kind, options)

@@ -24,6 +24,10 @@ const (
 	probeRespite = 3 * time.Second
 	// replicaTimeout is how long a leader waits for its followers. It answers in time when one of them is frozen.
 	replicaTimeout = 200 * time.Millisecond
+	// A probe that was not served for slowAfter, which is longer than a failover takes, may be on an overloaded machine. Its timeouts are
+	// slowFactor times as long until it gets a quick answer again.
+	slowAfter  = 15 * time.Second
+	slowFactor = 20
 )
 
 // Probes write a record to each partition of a topic again and again, with acks=all, to see for how long none of its replicas serves it.
@@ -121,18 +125,30 @@ type probe struct {
 	address   string      // that conn leads to
 	// silent are brokers that have not answered, and until when they are left alone: what a frozen one costs here is not what it costs the cluster.
 	silent map[string]time.Time
+	slow   bool // see slowAfter
 }
 
 func (p *probe) run(ctx context.Context, served func()) {
 	defer p.disconnect()
-	for ctx.Err() == nil {
+	for last := time.Now(); ctx.Err() == nil; {
+		began := time.Now()
 		if err := p.once(); err != nil {
 			p.disconnect()
+			p.slow = p.slow || time.Since(last) > slowAfter
 		} else {
+			last, p.slow = time.Now(), p.slow && time.Since(began) > replicaTimeout
 			served()
 		}
 		time.Sleep(probePause)
 	}
+}
+
+// timeout returns the timeout to use instead of the usual one.
+func (p *probe) timeout(usual time.Duration) time.Duration {
+	if p.slow {
+		return slowFactor * usual
+	}
+	return usual
 }
 
 func (p *probe) disconnect() {
@@ -161,7 +177,7 @@ func (p *probe) once() error {
 		return err
 	}
 	r := kmsg.NewPtrProduceRequest()
-	r.Version, r.Acks, r.TimeoutMillis = 7, -1, int32(replicaTimeout/time.Millisecond)
+	r.Version, r.Acks, r.TimeoutMillis = 7, -1, int32(p.timeout(replicaTimeout)/time.Millisecond)
 	r.Topics = []kmsg.ProduceRequestTopic{{Topic: probed, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.partition, Records: batch}}}}
 	response := kmsg.NewPtrProduceResponse()
 	if err := p.call(p.address, p.conn, r, response); err != nil {
@@ -206,7 +222,7 @@ func (p *probe) findLeader() (address string, err error) {
 func (p *probe) isSilent(address string) bool { return time.Now().Before(p.silent[address]) }
 
 func (p *probe) dial(address string) (*peers.Conn, error) {
-	conn, err := peers.DialTimeout(address, "probe", probeTimeout)
+	conn, err := peers.DialTimeout(address, "probe", p.timeout(probeTimeout))
 	if err != nil {
 		p.silent[address] = time.Now().Add(probeRespite)
 	}
@@ -215,7 +231,7 @@ func (p *probe) dial(address string) (*peers.Conn, error) {
 
 // call ends the connection if the answer takes too long.
 func (p *probe) call(address string, conn *peers.Conn, r kmsg.Request, response kmsg.Response) error {
-	timer := time.AfterFunc(probeTimeout, func() { conn.Close() })
+	timer := time.AfterFunc(p.timeout(probeTimeout), func() { conn.Close() })
 	err := conn.Call(r, response)
 	if !timer.Stop() {
 		p.silent[address] = time.Now().Add(probeRespite)

@@ -269,11 +269,12 @@ func (l *Transactions) Finish() error {
 	l.stopProducing()
 	l.running.Wait()
 	for producer := range l.producers {
-		client, connections := l.openProducer(producer)
-		err := l.one(client, connections, producer, true)
-		client.Close()
-		if err != nil {
-			return fmt.Errorf("the last transaction of producer %d: %w", producer, err)
+		if err := l.c.WaitFor(fmt.Sprint("the last transaction of producer ", producer), func(context.Context) error {
+			client, connections := l.openProducer(producer)
+			defer client.Close()
+			return l.one(client, connections, producer, true)
+		}); err != nil {
+			return err
 		}
 	}
 	l.finished.Store(true)
