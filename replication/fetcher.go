@@ -340,7 +340,7 @@ func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
 		s.isNotFetched = true
 		return s
 	}
-	if t := f.manager.opts.Throttle; t != nil && p.Lag() > 0 {
+	if t := f.manager.opts.Throttle; t != nil && p.Lag() > 0 && !p.isJoining(now) {
 		if wait := t.Wait(p.TopicPartition, now); wait > 0 {
 			p.notBefore = now.Add(min(wait, throttledPause))
 			f.delayed[p] = struct{}{}
@@ -455,8 +455,12 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 			written := max(0, answer.HighWatermark-highWatermark)
 			f.noteCaughtUp(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
 		}
+		now := f.manager.opts.Now()
+		if err == nil && p.compared < 0 && p.Lag() == 0 {
+			p.joinsUntil.Store(now.Add(joinPatience).UnixNano())
+		}
 		if f.manager.opts.Throttle != nil {
-			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(answer.RecordBatches)), f.manager.opts.Now())
+			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(answer.RecordBatches)), now)
 		}
 	}
 	switch {

@@ -105,11 +105,15 @@ func (fs *fetchers) fetcherLocked(source Source) *fetcher {
 }
 
 // isMisplaced reports whether a partition belongs in the other fetcher of its leader, given the answer that it has just
-// processed without an error. A partition stays while the fetcher has state about its missing epochs.
+// processed without an error. A partition stays while the fetcher has state about its missing epochs, and after
+// OFFSET_OUT_OF_RANGE, which comes without a high watermark.
 func (f *fetcher) isMisplaced(p *followed, answer *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
-	if err != nil || p.compared >= 0 || p.noEpochs && !f.source.CatchUp {
+	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || p.noEpochs && !f.source.CatchUp {
 		return false
 	}
-	return (l.LogEndOffset() < answer.HighWatermark) != f.source.CatchUp
+	if l.LogEndOffset() >= answer.HighWatermark {
+		return f.source.CatchUp
+	}
+	return !f.source.CatchUp && !p.isJoining(f.manager.opts.Now())
 }

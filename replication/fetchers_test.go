@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -62,9 +63,12 @@ func (f steppedFollower) gets(source Source, offset, highWatermark int64) {
 
 func TestReplicaThatIsBehindHasAnotherFetcher(t *testing.T) {
 	f := newSteppedFollower(t)
+	now := start
+	f.opts.Now = func() time.Time { return now }
 	f.asks(mainSource, 0)
 	f.gets(mainSource, 0, 1)
 	f.asks(mainSource, 1)
+	now = now.Add(time.Minute)
 	f.gets(mainSource, 1, 4)
 
 	f.asks(catchUpSource, 2)
@@ -77,6 +81,7 @@ func TestReplicaThatIsBehindHasAnotherFetcher(t *testing.T) {
 
 	f.asks(catchUpSource, -1)
 	f.asks(mainSource, 4)
+	now = now.Add(time.Minute)
 	f.gets(mainSource, 4, 10) // it stays for the rest of the epoch
 	f.asks(catchUpSource, -1)
 	f.asks(mainSource, 5)
@@ -93,4 +98,57 @@ func TestLateResponseOfTheCatchUpFetcherChangesNothing(t *testing.T) {
 	f.asks(catchUpSource, -1)
 	f.asks(Source{Broker: 3}, -1)
 	f.asks(mainSource, 1)
+}
+
+// closedThrottle never lets a partition pass.
+type closedThrottle struct{}
+
+func (closedThrottle) Wait(protocol.TopicPartition, time.Time) time.Duration { return time.Hour }
+func (closedThrottle) Record(protocol.TopicPartition, int64, time.Time)      {}
+
+// The high watermark waits for a replica that has once reached the leader's log end, even before it is in the ISR and while
+// it lacks records that were committed in between.
+func TestReplicaThatHasJustCaughtUpIsNotDelayed(t *testing.T) {
+	for _, first := range []Source{mainSource, catchUpSource} {
+		f := newSteppedFollower(t)
+		now := start
+		f.opts.Now = func() time.Time { return now }
+		f.asks(mainSource, 0)
+		if first == mainSource {
+			f.gets(mainSource, 0, 1)
+		} else {
+			f.gets(mainSource, 0, 2)
+		}
+		f.asks(first, 1)
+		f.gets(first, 1, 2)
+
+		f.opts.Throttle = closedThrottle{}
+		f.asks(mainSource, 2)
+		now = now.Add(f.opts.FetchMaxWait)
+		f.gets(mainSource, 2, 10)
+		f.asks(mainSource, 3)
+
+		now = now.Add(time.Minute) // it has not kept up after all
+		f.gets(mainSource, 3, 20)
+		f.asks(mainSource, -1)
+		f.asks(catchUpSource, -1)
+	}
+}
+
+// Retention overtakes a replica that is behind. The leader's refusal has no high watermark.
+func TestReplicaThatBeginsAnewStaysInTheCatchUpFetcher(t *testing.T) {
+	f := newSteppedFollower(t)
+	f.opts.Connect = func(context.Context, int32) (LeaderConnection, error) {
+		return rangeConnection{start: 10, end: 20}, nil
+	}
+	f.asks(mainSource, 0)
+	f.gets(mainSource, 0, 20)
+	f.asks(catchUpSource, 1)
+	response, topic, refused := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	refused.ErrorCode, refused.HighWatermark = int16(protocol.ErrOffsetOutOfRange), -1
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, refused)
+	response.Topics = append(response.Topics, topic)
+	f.FetchAnswered(catchUpSource, response, nil)
+	f.asks(catchUpSource, 10)
+	f.asks(mainSource, -1)
 }

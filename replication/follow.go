@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"time"
+
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,6 +42,14 @@ func (p *Partition) Lag() int64 {
 	}
 	return max(0, p.leaderHighWatermark.Load()-l.LogEndOffset())
 }
+
+// joinPatience is how long after it has had all committed records a follower counts as joining the ISR.
+const joinPatience = 5 * time.Second
+
+// isJoining reports whether this follower had all committed records a moment ago. The leader's high watermark may then wait
+// for it (see leader.counts), although it is not in the ISR and lacks the records that were committed since. Producers with
+// acks=all would wait too, so such a follower is neither throttled nor passed to the catch-up fetcher.
+func (p *Partition) isJoining(now time.Time) bool { return now.UnixNano() < p.joinsUntil.Load() }
 
 // followedHighWatermark wakes consumers that read from this follower, after its high watermark has moved.
 func (p *Partition) followedHighWatermark(l *log.Log, highWatermark, lastStable int64) {

@@ -30,6 +30,7 @@ type Partition struct {
 
 	// leaderHighWatermark is the high watermark in the leader's latest fetch response to this follower.
 	leaderHighWatermark atomic.Int64
+	joinsUntil          atomic.Int64 // Unix time in ns; see isJoining
 
 	waiters   waiterList
 	committed commitList // requests that wait for the high watermark
