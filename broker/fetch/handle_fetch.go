@@ -255,6 +255,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	if len(session.partitions) == 0 {
 		// The session has no partitions left and ends. Partitions that the request names are served without a session.
 		f.h.sessions.remove(id, f.r.Session.Principal)
+		f.c.Follower.Store(0) // the connection may be closed as idle, while the follower fetches over another
 		return protocol.None
 	}
 	if session.memory != memory && !f.h.sessions.resized(session) {

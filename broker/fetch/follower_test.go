@@ -1,0 +1,32 @@
+package fetch
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// noMetadata is a store without an image.
+type noMetadata struct{ metadata.Store }
+
+func (noMetadata) Image() *metadata.Image { return nil }
+
+// The connection of a catch-up fetcher is idle once its replicas have caught up, and connections.max.idle.ms closes it. The
+// leader must not conclude that the follower, which still fetches over another connection, has hung up.
+func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
+	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessions(1, 0)}
+	client, r := new(request.Client), &server.Request{Session: &server.Session{}, Version: 17}
+	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, true, &replication.Feed{Broker: 2})
+	client.Follower.Store(2 + 1)
+
+	f := &fetch{h: h, c: client, r: r, replica: true, replicaID: 2}
+	f.req.SessionID, f.req.SessionEpoch = session.id, session.epoch
+	f.req.Forgotten = []protocol.ForgottenTopic{{Partitions: []int32{0}}}
+	if code := f.openSession(); code != protocol.None || client.Follower.Load() != 0 {
+		t.Errorf("error %v; the connection belongs to follower %d", code, client.Follower.Load()-1)
+	}
+}
