@@ -72,9 +72,10 @@ var allowed = map[string][]string{
 
 // hidden are packages that only some rooms may know: which store runs is cmd's to know.
 var hidden = map[string][]string{
-	"metadata/raftstore":  {"cmd", "tests", "metadata"},
-	"metadata/kraftstore": {"cmd", "tests", "metadata"},
-	"zkstore":             {"cmd", "tests", "zkstore"},
+	"metadata/raftstore":   {"cmd", "tests", "metadata"},
+	"metadata/kraftstore":  {"cmd", "tests", "metadata"},
+	"metadata/switchstore": {"cmd", "tests", "metadata"},
+	"zkstore":              {"cmd", "tests", "zkstore"},
 }
 
 func TestImportsPointOneWay(t *testing.T) {

@@ -219,6 +219,14 @@ kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, a
 zookeeper-replace: ## three brokers of Apache Kafka replaced by ours under load, one after the other, and back
 	$(FAULTS) -replace $(CLUSTER_FLAGS)
 
+.PHONY: kraft-controllers
+
+kraft-controllers: ## three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours while our brokers run under load; static and dynamic quorums
+	$(FAULTS) -move-controllers $(CLUSTER_FLAGS)
+	$(FAULTS) -move-controllers -dynamic-quorum $(CLUSTER_FLAGS)
+	$(FAULTS) -move-controllers -apache apache-3.9.2 $(CLUSTER_FLAGS)
+	$(FAULTS) -move-controllers -apache apache-3.9.2 -dynamic-quorum $(CLUSTER_FLAGS)
+
 zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
 	go test -count=1 -v ./tests/zookeeper -run TopicsWithoutIDs -long
 

@@ -164,11 +164,7 @@ func (m *model) records() []metadata.Record {
 		out = append(out, &metadata.ProducerIDsRecord{Broker: metadata.NoLeader, Epoch: -1, Next: m.nextID})
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.brokers)) {
-		b := *m.brokers[id]
-		// Apache Kafka's broker epoch is an offset in the old metadata log. Reset it, because it is not comparable with
-		// the versions of the new image, which start again from the beginning.
-		b.Epoch = 0
-		out = append(out, &metadata.BrokerRecord{Broker: b})
+		out = append(out, &metadata.BrokerRecord{Broker: *m.brokers[id]}) // with its epoch: the broker may still run
 	}
 	out = append(out, m.topicRecords()...)
 	resources := slices.SortedFunc(maps.Keys(m.configs), func(a, b metadata.ConfigResource) int {

@@ -233,6 +233,8 @@ func (s *Store) Quorum() metadata.Quorum {
 func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
 	defer cancel()
+	ctx, stop := s.quorum.whileActive(ctx)
+	defer stop()
 	ctx, done, err := s.begin(ctx)
 	if err != nil {
 		return nil, err

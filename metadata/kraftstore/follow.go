@@ -33,7 +33,8 @@ var metadataTopic = [16]byte{15: 1}
 type follower struct {
 	*Store
 	replica *replica
-	ready   chan struct{} // closed and set to nil when the first image is published
+	ready   chan struct{} // closed and set to nil after the fetch that has published the first image
+	current bool          // the first image is published
 }
 
 // fatalError wraps an error after which the store cannot continue.
@@ -90,6 +91,10 @@ func (f *follower) followAt(ctx context.Context, address string) (served bool, e
 			served = true
 			f.quorum.serves(address)
 		}
+		if f.current && f.ready != nil {
+			close(f.ready)
+			f.ready = nil
+		}
 	}
 }
 
@@ -135,14 +140,13 @@ func (f *follower) take(p *kmsg.FetchResponseTopicPartition) error {
 	}
 	f.noteVoters()
 	switch {
-	case f.ready == nil:
+	case f.current:
 		if delta != nil {
 			f.publisher.Publish(delta, f.replica.image)
 		}
 	case f.replica.start.offset >= p.HighWatermark && p.HighWatermark > 0:
 		f.publisher.Publish(metadata.Diff(f.Image(), f.replica.image), f.replica.image)
-		defer close(f.ready)
-		f.ready = nil
+		f.current = true
 	default:
 		return nil // publish no image until the replica has caught up with the high watermark
 	}
@@ -191,7 +195,7 @@ func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, ep
 	}
 	f.replica = next
 	f.noteVoters()
-	if f.ready == nil {
+	if f.current {
 		f.publisher.Publish(metadata.Diff(f.Image(), next.image), next.image)
 		f.advanced(next.applied)
 	}
@@ -250,6 +254,8 @@ func partitionOf(answer kmsg.Response) (*kmsg.FetchResponseTopicPartition, error
 func (f *follower) notePosition() {
 	at := f.replica.position()
 	f.fetchesAt.Store(&at)
+	committed := f.replica.start
+	f.committed.Store(&committed)
 }
 
 // noteVoters records the controller addresses from the newest voters record in the log.

@@ -59,6 +59,7 @@ type Store struct {
 
 	// Written by the goroutine that follows the log.
 	fetchesAt  atomic.Pointer[position]         // position at which the next fetch starts
+	committed  atomic.Pointer[position]         // end of the records that are known to be committed
 	voters     atomic.Pointer[map[int32]string] // controller addresses found in the log; nil if it has none
 	registered atomic.Int64                     // epoch of the last registration, -1 for none
 	applied    atomic.Int64                     // offset of the last record in the image

@@ -307,9 +307,11 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 	return results, nil
 }
 
-// ListPartitionReassignments implements metadata.Store.
+// ListPartitionReassignments implements metadata.Store. Without an active controller, it answers from the last image.
 func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]metadata.ReassignmentState, error) {
-	if err := s.refresh(ctx); err != nil {
+	active, cancel := s.quorum.whileActive(ctx)
+	defer cancel()
+	if err := s.refresh(active); err != nil && (ctx.Err() != nil || active.Err() == nil && s.quorum.isActive()) {
 		return nil, err
 	}
 	return controller.ListPartitionReassignments(s.Image(), partitions), nil

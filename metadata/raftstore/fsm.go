@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,7 @@ import (
 type machine struct {
 	publisher *metadata.Publisher
 	logger    *slog.Logger
+	origin    atomic.Pointer[Position] // see Store.Origin
 
 	// Used only by Raft's goroutine.
 	image    *metadata.Image // the newest image, which is published or about to be
@@ -175,6 +177,7 @@ func (m *machine) Restore(src io.ReadCloser) error {
 		return fmt.Errorf("restore metadata snapshot: %w", err)
 	}
 	m.requests = requests
+	m.origin.Store(originOf(requests))
 	delta := metadata.Diff(m.image, image)
 	m.publish(delta, image)
 	return nil

@@ -67,6 +67,7 @@ type welcome struct {
 	InCluster bool
 	// Inherited describes metadata from which the node could start a cluster. It is nil if there is none.
 	Inherited *Inherited
+	Origin    *Position // see Store.Origin
 }
 
 // nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk was

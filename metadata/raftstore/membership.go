@@ -132,6 +132,7 @@ func (s *Store) greeting() welcome {
 	image := s.Image()
 	w := welcome{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited}
 	w.InCluster = s.inCluster.Load() || w.ClusterID != ""
+	w.Origin = s.Origin() // read last, because it is set first
 	if w.ClusterID != "" && !image.Recovery().IsZero() {
 		w.ClusterID += recoveryMark + image.Recovery().String()
 	}

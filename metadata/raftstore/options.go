@@ -37,6 +37,9 @@ type Options struct {
 	// the function is nil or returns nil. It is called when a node with a Network has no cluster yet. If several voters have
 	// such metadata, the one with the newest creates the new cluster.
 	Inherited func() (*Inherited, error)
+	// ContinuesLog is true if Inherited describes a metadata log of Apache Kafka. The image versions and controller epochs of
+	// the new cluster then continue the offsets and epochs of that log; see origin.go.
+	ContinuesLog bool
 
 	// Controller configures the controller. Its LocalBroker is set to NodeID.
 	Controller controller.Options

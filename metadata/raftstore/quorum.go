@@ -129,7 +129,12 @@ func (c *contacts) of(follower raft.ServerID) (contact, bool) {
 	return known, ok && c.store.IsLeader() && known.term == c.store.raft.CurrentTerm()
 }
 
-// nodeOf splits a name that serverID made into node id and directory id. It returns -1 for any other name.
+// nameOf returns the name of a node in Raft.
+func nameOf(node int32, directory protocol.UUID) raft.ServerID {
+	return raft.ServerID(strconv.Itoa(int(node)) + "-" + directory.String())
+}
+
+// nodeOf splits a name that nameOf made into node id and directory id. It returns -1 for any other name.
 func nodeOf(id raft.ServerID) (int32, protocol.UUID) {
 	node, directory, _ := strings.Cut(string(id), "-")
 	n, err := strconv.ParseInt(node, 10, 32)

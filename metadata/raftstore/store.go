@@ -129,9 +129,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 }
 
 // serverID is this node's name in Raft.
-func (s *Store) serverID() raft.ServerID {
-	return raft.ServerID(strconv.Itoa(int(s.opts.NodeID)) + "-" + s.opts.DirectoryID.String())
-}
+func (s *Store) serverID() raft.ServerID { return nameOf(s.opts.NodeID, s.opts.DirectoryID) }
 
 // isAlone reports whether this node is the whole cluster, according to the log.
 func (s *Store) isAlone() bool { return s.alone.Load() }
@@ -196,11 +194,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 			}
 		}
 		if founded = voters != nil; founded {
-			logs, err := s.foundingLog()
-			if err != nil {
-				return err
-			}
-			if err := raft.BootstrapCluster(config, logs, s.log, snapshots, s.transport, raft.Configuration{Servers: voters}); err != nil {
+			if err := s.bootstrap(config, snapshots, raft.Configuration{Servers: voters}); err != nil {
 				return err
 			}
 			s.inCluster.Store(true)
@@ -422,8 +416,11 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 			others = append(others, strconv.Itoa(int(other)))
 		}
 	}
+	// A broker that stopped while it joined may have the snapshot of a single controller, and not yet its own entry.
+	_, directory := nodeOf(servers[0].ID)
+	joins := s.links != nil && s.opts.Address == "" && directory != s.opts.DirectoryID
 	switch {
-	case !known && len(servers) == 1:
+	case !known && len(servers) == 1 && !joins:
 		return fmt.Errorf("it belongs to node %s (node id and directory id), not to %s", servers[0].ID, id)
 	case s.links == nil && len(others) > 0:
 		return fmt.Errorf("it belongs to a cluster with the nodes %s, and the configuration names none of them (controller.quorum.voters)", strings.Join(others, ", "))

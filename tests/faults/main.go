@@ -11,6 +11,7 @@
 //	go run ./tests/faults -zookeeper -broker barnabas,apache-3.9.2-zk,apache-3.9.2-zk -d 1h
 //	go run ./tests/faults -replace                 three brokers of Apache Kafka on ZooKeeper are replaced by ours under load, and back
 //	go run ./tests/faults -controllers 3 -replace  the same under controllers of Apache Kafka
+//	go run ./tests/faults -move-controllers        our brokers run on while Barnabas replaces the controllers of Apache Kafka
 //	go run ./tests/faults -upgrade-from REVISION   three brokers of an earlier revision are upgraded under load, and downgraded again
 //	go run ./tests/faults -ledgers input,copies,counts -d 30m
 //
@@ -59,6 +60,7 @@ type settings struct {
 	replace      bool
 	apache       string
 	upgradeFrom  string
+	move         bool
 	keep         bool
 	hold         time.Duration
 }
@@ -88,6 +90,8 @@ func main() {
 	flag.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
 	flag.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
 	flag.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
+	flag.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
+	flag.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
 	flag.BoolVar(&s.keep, "keep", false, "keep the directory also when all is well")
 	flag.DurationVar(&s.hold, "hold", 0, "after a failure keep the brokers for so long, to look at them")
 	list := flag.Bool("list", false, "print the kinds of faults")
@@ -148,6 +152,9 @@ func (s *settings) run() error {
 			s.brokers = s.apache
 		}
 	}
+	if s.move {
+		s.prepareMove()
+	}
 	s.ControllerKind = peers.Kind(cmp.Or(s.apache, string(peers.Barnabas)))
 	for kind := range strings.SplitSeq(s.brokers, ",") {
 		s.Kinds = append(s.Kinds, peers.Kind(kind))
@@ -195,6 +202,9 @@ func (s *settings) chooseFaults() (chosen []fault, err error) {
 			chosen = append(chosen, slices.Repeat([]fault{f}, s.Brokers)...)
 		}
 		return chosen, nil
+	}
+	if s.move {
+		return moveSteps(), nil
 	}
 	has := s.offers()
 	for _, f := range faults {

@@ -51,6 +51,8 @@ type BrokerOptions struct {
 	ClusterID string
 	JVM       []string // JVM options instead of those of Apache's own scripts
 	Env       []string // more environment, for example GODEBUG
+	// Format are more arguments for the tool that formats Apache's directory.
+	Format []string
 	// Program is another Barnabas to start than that of this tree.
 	Program string
 	// Import has Barnabas convert what Apache Kafka has left in Dir.
@@ -288,7 +290,7 @@ func (b *Broker) prepareApache(controllerPort, zookeeperPort int) error {
 		}
 	} else if _, err := os.Stat(filepath.Join(cmp.Or(firstDir, b.DataDir), "meta.properties")); err != nil && !overZK {
 		if err := run(b.Options.Dir, "java", slices.Concat(ToolJVM, []string{"-cp", classPath,
-			"kafka.tools.StorageTool", "format", "-t", cmp.Or(b.Options.ClusterID, clusterIDForAll), "-c", path})...); err != nil {
+			"kafka.tools.StorageTool", "format", "-t", cmp.Or(b.Options.ClusterID, clusterIDForAll), "-c", path}, b.Options.Format)...); err != nil {
 			return err
 		}
 	}

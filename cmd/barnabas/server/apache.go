@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -26,6 +29,7 @@ import (
 type apacheControllers struct {
 	dialer    *interbroker.Dialer
 	addresses []string
+	nodeID    int32             // of this broker
 	store     *kraftstore.Store // nil until openApache has opened the store
 }
 
@@ -35,32 +39,43 @@ const findOutTimeout = 5 * time.Second
 // findApache finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
 // for both kinds of cluster, so it has to ask the controllers, and waits until one of them answers. It returns nil if they
 // are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
-func findApache(ctx context.Context, c *config.Config, logger *slog.Logger) (*apacheControllers, error) {
+//
+// The controllers may be in the middle of their replacement, which can still be undone. So findApache does not count a
+// Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
+// the metadata directory shows, and Barnabas has replaced them since.
+func findApache(ctx context.Context, c *config.Config, metadataDir string, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
-		return nil, nil
+		return nil, false, nil
 	}
 	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, nil)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	found := &apacheControllers{dialer: dialer}
+	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
+	seen, ranUnderApache := readFollowed(metadataDir)
 	for _, v := range m.Controllers {
 		found.addresses = append(found.addresses, net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
 	}
 	for warned := time.Now(); ; {
 		var failures []error
 		for _, address := range found.addresses {
-			attempt, cancel := context.WithTimeout(ctx, findOutTimeout)
-			kind, err := dialer.FindOut(attempt, address)
-			cancel()
-			switch kind {
-			case interbroker.ApacheController:
+			kind, peer, err := found.ask(ctx, address)
+			switch {
+			case kind == interbroker.ApacheController:
 				logger.Info("The controllers are Apache Kafka's: this broker joins their cluster", "controller", address)
-				return found, nil
-			case interbroker.BarnabasController:
+				return found, false, nil
+			case kind != interbroker.BarnabasController:
+			case peer.Importing:
+				err = errForming
+			case !ranUnderApache && (err == nil || isRefusal(err)): // the metadata store reports a refusal later
 				logger.Info("The controllers are Barnabas nodes", "controller", address)
-				return nil, nil
+				return nil, false, nil
+			case err == nil:
+				if err = seen.check(peer); err == nil {
+					logger.Info(movedBeforeStart, "controller", address)
+					return nil, true, nil
+				}
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", address, err))
 		}
@@ -70,10 +85,37 @@ func findApache(ctx context.Context, c *config.Config, logger *slog.Logger) (*ap
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no controller answers: %w", errors.Join(failures...))
+			return nil, false, fmt.Errorf("no controller answers: %w", errors.Join(failures...))
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
+}
+
+// isRefusal reports whether another node has answered with an error, as opposed to not at all.
+func isRefusal(err error) bool {
+	var withMessage *protocol.Error
+	return errors.As(err, &withMessage) || errors.Is(err, protocol.ErrClusterAuthorizationFailed)
+}
+
+// movedBeforeStart is the log line of a broker that finds at its start that the metadata has moved.
+const movedBeforeStart = "Barnabas has replaced the controllers of Apache Kafka: this broker joins it, and will not go back"
+
+// errMoved means that Barnabas replaced the controllers before one of Apache Kafka's had sent the metadata.
+var errMoved = errors.New("the controllers were replaced")
+
+// ask finds out which program is at the address of a controller. If it is a Barnabas, ask also asks it about its cluster,
+// and returns the kind even if that fails.
+func (a *apacheControllers) ask(ctx context.Context, address string) (interbroker.ControllerKind, raftstore.Peer, error) {
+	ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
+	defer cancel()
+	kind, err := a.dialer.FindOut(ctx, address)
+	if kind != interbroker.BarnabasController {
+		return kind, raftstore.Peer{}, err
+	}
+	network := interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: a.dialer})
+	defer network.Close()
+	peer, err := raftstore.Ask(ctx, network, address, a.nodeID)
+	return kind, peer, err
 }
 
 // dial implements kraftstore.Options.Dial.
@@ -134,19 +176,49 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("ask the controllers for the id of the cluster: %w", errors.Join(failures...))
 }
 
-// openApache opens the store that follows Apache Kafka's controllers.
-func (s *Server) openApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) error {
+// openApache opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
+// when they are replaced. If that happens before one of them has sent the metadata, openApache returns errMoved.
+func (s *Server) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
+	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
+	dir := filepath.Dir(embedded.Dir)
+	seen, _ := readFollowed(dir)
+	seen.clusterID = s.logs.ClusterID()
+	opening, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if _, err := s.apache.awaitMove(opening, func() followed { return seen }, logger); err == nil {
+			cancel(errMoved)
+		}
+	})
+	opened, err := s.followApache(opening, c, embedded.Controller.Schema, logger)
+	cancel(nil)
+	watching.Wait()
+	switch {
+	case err != nil && errors.Is(context.Cause(opening), errMoved):
+		logger.Info(movedBeforeStart)
+		return errMoved
+	case err != nil:
+		return err
+	}
+	moving := &movingStore{controllers: s.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
+	moving.start(s)
+	s.apache.store, s.store = opened, moving
+	return nil
+}
+
+// followApache returns a store with the metadata of Apache Kafka's controllers.
+func (s *Server) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
 	m := &c.Broker().Metadata
 	id := s.logs.ClusterID()
 	if id == "" {
 		var err error
 		if id, err = s.apache.awaitClusterID(ctx, logger); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	errSameID := fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", s.logs.NodeID())
 	if slices.ContainsFunc(m.Controllers, func(v config.Voter) bool { return v.ID == s.logs.NodeID() }) {
-		return errSameID
+		return nil, errSameID
 	}
 	opened, err := kraftstore.Open(ctx, kraftstore.Options{
 		Dial: s.apache.dial, Controllers: s.apache.addresses, Listener: m.ControllerListener,
@@ -154,16 +226,15 @@ func (s *Server) openApache(ctx context.Context, c *config.Config, schema metada
 		HasDirectory: func(id protocol.UUID) bool {
 			return slices.ContainsFunc(s.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
 		},
-		Features: broker.SupportedFeatures(), Schema: schema, Logger: logger,
+		Features: append(broker.SupportedFeatures(), followsMove), Schema: schema, Logger: logger,
 	})
 	if err != nil {
-		return fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(s.apache.addresses, ", "), err)
+		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(s.apache.addresses, ", "), err)
 	}
-	s.apache.store, s.store = opened, opened
 	// Check the id again against the actual voters: controller.quorum.bootstrap.servers has no ids, and the controllers do
 	// not check for this conflict themselves.
 	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == s.logs.NodeID() }) {
-		return errSameID
+		return nil, errors.Join(errSameID, opened.Close())
 	}
-	return nil
+	return opened, nil
 }

@@ -33,13 +33,32 @@ func pepper(dir string, durable bool) (auth.Secret, error) {
 	}
 	b := make([]byte, sha512.Size)
 	rand.Read(b)
+	if err := replaceFile(path, b, durable); err != nil {
+		return auth.Secret{}, fmt.Errorf("make %s: %w", path, err)
+	}
+	return auth.NewSecret(string(b)), nil
+}
+
+// pepperDir returns the directory for the secret of a broker with an embedded store. That is the store's directory, unless
+// the broker made its secret in the first data directory before the metadata moved to the store.
+func pepperDir(storeDir, firstDataDir string) string {
+	_, inStore := os.Lstat(filepath.Join(storeDir, pepperName))
+	if _, err := os.Lstat(filepath.Join(firstDataDir, pepperName)); err == nil && inStore != nil {
+		return firstDataDir
+	}
+	return storeDir
+}
+
+// replaceFile replaces a file with one that only its owner can read. A crash leaves the old file or the new one, if durable
+// is true.
+func replaceFile(path string, content []byte, durable bool) error {
 	half := path + ".tmp"
 	os.Remove(half) // left by a killed process; if this fails, OpenFile below reports it
 	f, err := os.OpenFile(half, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return auth.Secret{}, err
+		return err
 	}
-	_, err = f.Write(b)
+	_, err = f.Write(content)
 	if durable {
 		err = errors.Join(err, f.Sync())
 	}
@@ -47,10 +66,7 @@ func pepper(dir string, durable bool) (auth.Secret, error) {
 		err = os.Rename(half, path)
 	}
 	if err == nil && durable {
-		err = log.OS{}.SyncDir(dir)
+		err = log.OS{}.SyncDir(filepath.Dir(path))
 	}
-	if err != nil {
-		return auth.Secret{}, fmt.Errorf("make %s: %w", path, err)
-	}
-	return auth.NewSecret(string(b)), nil
+	return err
 }

@@ -87,14 +87,11 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	metadataDir := "" // directory of the embedded store; empty with any other store
 	if b.ZooKeeper.Connect == "" {
 		metadataDir, err = MetadataDir(c)
+		moved := false // the controllers were replaced while this broker was down
 		if err == nil && !hasStore(metadataDir) {
-			s.apache, err = findApache(ctx, c, opts.Logger)
+			s.apache, moved, err = findApache(ctx, c, metadataDir, opts.Logger)
 		}
-		switch {
-		case err != nil:
-		case s.apache != nil:
-			metadataDir = "" // Apache's controllers keep the metadata, so nothing is stored or imported
-		case !opts.Import:
+		if err == nil && s.apache == nil && !moved && !opts.Import {
 			err = CheckApacheDirs(b, metadataDir)
 		}
 	} else {
@@ -155,15 +152,21 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		Schema: schema, SessionTimeout: b.Metadata.BrokerSessionTimeout,
 		Features: broker.SupportedFeatures(),
 	}
-	secretsDir := b.LogDirs[0]
+	secretsDir, storeDir := b.LogDirs[0], filepath.Join(metadataDir, raftstore.DirName)
+	embedded := s.embeddedOptions(b, storeDir, controlling, named("raftstore"))
 	switch {
 	case b.ZooKeeper.Connect != "":
 		err = s.openZooKeeper(ctx, c, &running, controlling, named("zkstore"))
 	case s.apache != nil:
-		err = s.openApache(ctx, c, schema, named("kraftstore"))
+		if err = s.openApache(ctx, c, embedded, named("kraftstore")); !errors.Is(err, errMoved) {
+			metadataDir = "" // Apache's controllers keep the metadata, so there is no store
+			break
+		}
+		s.apache = nil
+		fallthrough
 	default:
-		secretsDir = filepath.Join(metadataDir, raftstore.DirName)
-		err = s.openEmbedded(ctx, c, secretsDir, controlling, authorizer, named("raftstore"))
+		secretsDir = pepperDir(storeDir, secretsDir)
+		err = s.openEmbedded(ctx, c, embedded, authorizer)
 	}
 	if err != nil {
 		return nil, err

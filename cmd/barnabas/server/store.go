@@ -24,9 +24,24 @@ type store interface {
 	Failed() <-chan error
 }
 
-// openEmbedded opens the embedded store in dir, alone or as one node of a cluster.
-func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string, decisions controller.Options, authorizer acl.Authorizer, logger *slog.Logger) error {
-	b := c.Broker()
+// embeddedOptions returns the options of an embedded store in dir, apart from its cluster and its first records.
+func (s *Server) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
+	return raftstore.Options{
+		Dir: dir, NodeID: s.logs.NodeID(), DirectoryID: s.directoryID(),
+		Controller:        decisions,
+		RebalanceInterval: b.Replication.LeaderImbalanceCheckInterval,
+		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
+		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
+		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
+		NoSync:            s.noSync,
+		Forming:           s.forming,
+		Logger:            logger,
+	}
+}
+
+// openEmbedded opens the embedded store, alone or as one node of a cluster.
+func (s *Server) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
+	b, dir, logger := c.Broker(), options.Dir, options.Logger
 	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
 	// ended before it stored anything.
@@ -49,7 +64,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 			logger.Info("The cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
 			return copied.Records, nil
 		}
-		records, err := s.importKRaft(filepath.Dir(dir), apache)
+		records, err := s.importKRaft(ctx, c, filepath.Dir(dir), apache)
 		if n := s.logs.Count(); err == nil && n > 0 && len(records) == 0 {
 			err = fmt.Errorf("the data directories hold partitions (%d), but there is no cluster in the metadata store %s: a new cluster would not know them; "+
 				"restore the metadata store, or move the partitions away", n, dir)
@@ -64,18 +79,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 			return err // fail before a new store is created
 		}
 	}
-	options := raftstore.Options{
-		Dir: dir, NodeID: s.logs.NodeID(),
-		DirectoryID: s.directoryID(), ClusterID: clusterID, Initial: initial,
-		Controller:        decisions,
-		RebalanceInterval: b.Replication.LeaderImbalanceCheckInterval,
-		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
-		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
-		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
-		NoSync:            s.noSync,
-		Forming:           s.forming,
-		Logger:            logger,
-	}
+	options.ClusterID, options.Initial, options.ContinuesLog = clusterID, initial, copied == nil
 	if s.cluster != nil {
 		s.cluster.configure(&options)
 		if s.cluster.votes {
@@ -95,10 +99,18 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, dir string,
 	if err != nil {
 		return fmt.Errorf("open the metadata store: %w", err)
 	}
+	s.store = opened
 	if s.cluster != nil {
 		s.cluster.opened(opened)
+		if err := finishMove(filepath.Dir(dir), opened); err != nil {
+			return err
+		}
 	}
-	s.store = opened
+	if b.Metadata.NoBroker && opened.Origin() != nil {
+		if err := lockOutApache(filepath.Dir(dir)); err != nil {
+			logger.Warn("Cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
+		}
+	}
 	if copied != nil { // the copy is in the store now, and must not seed another cluster
 		if err := os.Remove(copied.Path); err != nil {
 			logger.Warn("The copy of the metadata in ZooKeeper cannot be removed", "err", err)

@@ -38,6 +38,7 @@ type Options struct {
 	Disks          int    // log.dirs of each node
 	Machines       bool
 	ZooKeeper      bool
+	DynamicQuorum  bool              // Apache's controllers are named by controller.quorum.bootstrap.servers
 	Config         map[string]string // more configuration
 }
 

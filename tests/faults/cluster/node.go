@@ -145,6 +145,7 @@ func (n *Node) Start() error {
 		options.Unset = []string{"advertised.listeners"}
 		delete(config, "inter.broker.listener.name")
 	}
+	n.describeQuorum(&options)
 	if !n.Kind.IsApache() {
 		config["barnabas.admin.listener"] = ""
 	} else if !n.cluster.ZooKeeper {
