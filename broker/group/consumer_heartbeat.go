@@ -281,9 +281,9 @@ func (c *core) advance(g *group, m *consumerMember, topics Topics, owned partiti
 	}
 	shown := changed != memberUnchanged || cg.topicsVersion != topics.Version()
 	if changed == groupChanged || cg.topicsVersion != topics.Version() {
-		loaded := cg.topics == nil
-		if cg.lookUpTopics(topics) || changed == groupChanged {
-			records = append(records, c.reassign(g, loaded && changed != groupChanged)...)
+		loaded, needed := cg.topics == nil, changed == groupChanged || cg.staleTargets
+		if cg.lookUpTopics(topics) || needed {
+			records = append(records, c.reassign(g, loaded && !needed)...)
 		}
 	}
 	moved := cg.reconcile(m, owned, nil)
@@ -353,7 +353,7 @@ func (c *core) reassign(g *group, onlyIfMoved bool) []record {
 	cg.epoch++
 	cg.reassignedMs = c.now.monotonicMs
 	c.stats.RebalancesBegun++
-	return append(records, g.consumerGroupRecords()...)
+	return slices.Concat(records, cg.dropUnusedPatterns(), g.consumerGroupRecords())
 }
 
 // consumerLeave removes a member that leaves. A static member that leaves temporarily (epoch -2) stays in the group and
@@ -387,7 +387,13 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 	// timestamp tells when the group became empty.
 	case len(g.consumer.members) == 0:
 		records = append(records, g.consumerGroupRecords()...)
-	} // otherwise the group was just loaded, and the next heartbeat looks up the topics and reassigns
+	// The group was just loaded, and the next heartbeat looks up the topics and reassigns. That heartbeat may go to a
+	// coordinator of Apache Kafka, which reassigns only if the group's epoch is above that of the targets.
+	default:
+		g.consumer.epoch++
+		g.consumer.staleTargets = true
+		records = append(records, g.consumerGroupRecords()[0])
+	}
 	g.showConsumers()
 	if g.state == stateEmpty {
 		g.stateTimestampMs = c.now.wallMs

@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/pattern"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -18,6 +19,7 @@ const (
 	keyConsumerRegexp         int16 = 16 // topics that a pattern matches; ignored, because a load matches patterns again
 )
 
+// consumerGroupRecords returns the record with the group's epoch, and then the one with the epoch of the targets.
 func (g *group) consumerGroupRecords() []record {
 	epoch := binary.BigEndian.AppendUint32(make([]byte, 2, 7), uint32(g.consumer.epoch))
 	epoch = append(epoch, 0)
@@ -193,6 +195,29 @@ func (l *loader) noteUnused(key []byte, isTombstone bool) error {
 	return nil
 }
 
+// dropUnusedPatterns returns tombstones for Apache Kafka's records of patterns that no member subscribes to any more. Apache
+// Kafka compares only the number of these records with the number of patterns, so a record that is left over hides a new
+// pattern from it.
+func (cg *consumerGroup) dropUnusedPatterns() (tombstones []record) {
+	if len(cg.unused) == 0 {
+		return nil
+	}
+	patterns := map[string]struct{}{}
+	for _, m := range cg.members {
+		patterns[m.pattern] = struct{}{}
+	}
+	cg.unused = slices.DeleteFunc(cg.unused, func(key string) bool {
+		k := protocol.NewReader([]byte(key))
+		version, _ := k.Int16(), k.String(false)
+		if version != keyConsumerRegexp || contains(patterns, string(k.String(false))) {
+			return false
+		}
+		tombstones = append(tombstones, record{key: []byte(key)})
+		return true
+	})
+	return tombstones
+}
+
 // consumer loads a record of a consumer group.
 func (l *loader) consumer(r *loadedRecord) error {
 	g := l.core.groups[r.groupID]
@@ -221,7 +246,8 @@ func (l *loader) consumer(r *loadedRecord) error {
 		cg.epoch = r.Int32()
 		return r.Err()
 	case keyConsumerTargetEpoch:
-		return nil
+		cg.loadedTargetEpoch = r.Int32()
+		return r.Err()
 	}
 	m := cg.members[r.memberID]
 	if m == nil {

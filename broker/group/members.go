@@ -207,6 +207,11 @@ type roster[U unit[U], S assignment[U, S], M interface {
 	// owners maps each exclusive unit to the member that owns it or still has to give it up.
 	// Invariant: the unit is not assigned to any other member.
 	owners map[U]M
+	// staleTargets is true if the targets belong to an earlier epoch than the group's. Apache Kafka raises the epoch when a
+	// member leaves, and computes the targets with a later heartbeat. No member may enter the epoch before that has been done.
+	staleTargets bool
+	// loadedTargetEpoch is the epoch of the targets according to the log, 0 if the log has none. Only restore reads it.
+	loadedTargetEpoch int32
 }
 
 func (r *roster[U, S, M]) init() {
@@ -242,22 +247,19 @@ func (r *roster[U, S, M]) release(m M, units S) {
 	}
 }
 
-// restore rebuilds the indexes of members and owners after a load. If the records do not say in which epoch a member
-// received its units, the member's current epoch is used.
+// restore rebuilds the indexes of members and owners after a load.
 func (r *roster[U, S, M]) restore() {
+	r.staleTargets = r.loadedTargetEpoch != 0 && r.loadedTargetEpoch < r.epoch
 	for _, id := range sortedKeys(r.members) {
 		m := r.members[id]
 		a := m.common()
 		r.add(m)
-		loaded := a.since != nil
-		if !loaded {
+		if a.since == nil { // the member has no record of its assignment
 			a.since = map[U]int32{}
 		}
 		for _, units := range []S{a.assigned, a.revoking} {
 			for u := range units.exclusive() {
-				if r.owners[u] = m; !loaded {
-					a.since[u] = a.epoch
-				}
+				r.owners[u] = m
 			}
 		}
 	}
@@ -371,6 +373,7 @@ func (r *roster[U, S, M]) retarget(assign func()) (changed []M) {
 		before[id] = m.common().target
 	}
 	assign()
+	r.staleTargets = false
 	for _, id := range sortedKeys(r.members) {
 		if m := r.members[id]; !before[id].known() || !before[id].equal(m.common().target) {
 			changed = append(changed, m)

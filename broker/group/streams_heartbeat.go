@@ -470,8 +470,10 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 	}
 	if g.streams.plan.ready() {
 		records = append(records, c.reassignTasks(g, c.cfg.settings(g.id).StreamsStandbys)...)
-	} else if g.streams.outdated = true; len(g.streams.members) == 0 {
-		// Write a record now: after the next load, its timestamp tells when the group became empty.
+	} else {
+		// Write the group's records now. If the group is empty, their timestamp tells after the next load when it became
+		// so. If not, their empty hash of the topics makes a coordinator of Apache Kafka compute new targets.
+		g.streams.outdated = true
 		records = append(records, g.streamsGroupRecords()...)
 	}
 	g.showStreams()

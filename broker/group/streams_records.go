@@ -56,26 +56,38 @@ func (g *group) streamsMemberRecord(m *streamsMember) record {
 }
 
 func (g *group) streamsTargetRecord(m *streamsMember) record {
-	return record{memberKey(keyStreamsTargetOfMember, g.id, m.id), append(appendTasks(make([]byte, 2, 64), m.target), 0)}
+	return record{memberKey(keyStreamsTargetOfMember, g.id, m.id), append(appendTasks(make([]byte, 2, 64), m.target, nil), 0)}
 }
 
 func (g *group) streamsCurrentRecord(m *streamsMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 128), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, byte(m.state)+1) // streams records number the states from 1, consumer records from 0
-	v = appendTasks(appendTasks(v, m.assigned), m.revoking)
+	v = appendTasks(appendTasks(v, m.assigned, m.since), m.revoking, m.since)
 	return record{memberKey(keyStreamsCurrent, g.id, m.id), append(v, 0)}
 }
 
-// appendTasks writes the active, standby and warm-up tasks. The list of warm-up tasks is always empty.
-func appendTasks(dst []byte, tasks streamsTasks) []byte {
+// appendTasks writes the active, standby and warm-up tasks. The list of warm-up tasks is always empty. Unless since is
+// nil, it also writes the epoch in which each active task was assigned.
+func appendTasks(dst []byte, tasks streamsTasks, since map[taskID]int32) []byte {
 	for _, set := range []taskSet{tasks.active, tasks.standby, nil} {
 		list := taskIDs(set)
 		dst = protocol.AppendArrayLength(dst, true, len(list))
 		for i := range list {
 			dst = protocol.AppendString(dst, true, list[i].SubtopologyID)
-			dst = append(appendInt32s(dst, list[i].Partitions), 0)
+			dst = appendInt32s(dst, list[i].Partitions)
+			if since == nil {
+				dst = append(dst, 0)
+				continue
+			}
+			epochs := protocol.AppendArrayLength(nil, true, len(list[i].Partitions))
+			for _, n := range list[i].Partitions {
+				epochs = binary.BigEndian.AppendUint32(epochs, uint32(since[taskID{list[i].SubtopologyID, n}]))
+			}
+			dst = append(dst, 1, 0) // one tagged field, with tag 0
+			dst = append(protocol.AppendUvarint(dst, uint32(len(epochs))), epochs...)
 		}
+		since = nil // only active tasks have epochs
 	}
 	return dst
 }
@@ -88,19 +100,35 @@ func appendInt32s(dst []byte, list []int32) []byte {
 	return dst
 }
 
-func readTasks(r *protocol.Reader) streamsTasks {
+// readTasks reads what appendTasks writes. Unless since is nil, it notes there the epoch in which each active task was
+// assigned, or the last argument (unknown) if the record has none.
+func readTasks(r *protocol.Reader, since map[taskID]int32, unknown int32) streamsTasks {
 	tasks := streamsTasks{taskSet{}, taskSet{}}
 	for _, set := range []taskSet{tasks.active, tasks.standby, tasks.standby} {
 		for range r.ArrayLength(true, 3) {
 			id := intern(string(r.String(true)))
-			for range r.ArrayLength(true, 4) {
-				set[taskID{id, r.Int32()}] = struct{}{}
+			list := make([]taskID, r.ArrayLength(true, 4))
+			for i := range list {
+				list[i] = taskID{id, r.Int32()}
+				set[list[i]] = struct{}{}
+				if since != nil {
+					since[list[i]] = unknown
+				}
 			}
-			r.SkipTags()
+			for range r.TagCount() {
+				tag, v := r.Tag()
+				if tag != 0 || since == nil || v.NullableArrayLength(true, 4) != len(list) {
+					continue
+				}
+				for _, t := range list {
+					since[t] = v.Int32()
+				}
+			}
 			if r.Err() != nil {
 				return tasks
 			}
 		}
+		since = nil // only active tasks have epochs
 	}
 	return tasks
 }
@@ -259,7 +287,8 @@ func (l *loader) streams(r *loadedRecord) error {
 		sg.topology = readTopology(&r.Reader)
 		return r.Err()
 	case keyStreamsTargetEpoch:
-		return nil
+		sg.loadedTargetEpoch = r.Int32()
+		return r.Err()
 	}
 	m := sg.members[r.memberID]
 	if m == nil {
@@ -271,10 +300,12 @@ func (l *loader) streams(r *loadedRecord) error {
 	case keyStreamsMember:
 		m.load(&r.Reader)
 	case keyStreamsTargetOfMember:
-		m.target = readTasks(&r.Reader)
+		m.target = readTasks(&r.Reader, nil, 0)
 	case keyStreamsCurrent:
 		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), memberState(r.Int8()-1)
-		m.assigned, m.revoking = readTasks(&r.Reader), readTasks(&r.Reader)
+		m.since = map[taskID]int32{}
+		m.assigned = readTasks(&r.Reader, m.since, max(m.epoch, 0))
+		m.revoking = readTasks(&r.Reader, m.since, max(m.epoch, 0))
 	}
 	return r.Err()
 }
@@ -305,6 +336,7 @@ func (sg *streamsGroup) goLive(c *core, g *group) {
 		sg.topology = &streamsTopology{}
 	}
 	sg.restore()
+	sg.outdated = sg.staleTargets && len(sg.members) > 0
 	for _, m := range sg.members {
 		m.deadlineMs = c.now.monotonicMs + c.cfg.settings(g.id).StreamsSessionTimeout.Milliseconds()
 		m.limitRevocation(c.now.monotonicMs, false)
