@@ -221,7 +221,12 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		FetchMinBytes: follow.FetchMinBytes, FetchMaxWait: follow.FetchWaitMax, FetchBackoff: follow.FetchBackoff,
 		Throttle: node.CopyingThrottle(b.Context), CatchUpGently: func() bool { return b.Config().Broker().Replication.CatchUpGently },
 	})
-	if err := b.node.Register(ctx); err != nil {
+	if opts.ApacheControllers { // they refuse the registration until the session of the previous process has expired
+		err = b.Sockets.RefuseDuring(ctx, b.node.Register)
+	} else {
+		err = b.node.Register(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if !opts.Clustered { // in a cluster, b.node.Unfence below does this

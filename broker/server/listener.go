@@ -35,6 +35,7 @@ type Listener struct {
 	authenticates bool // clients have to authenticate, or to do a TLS handshake
 	interBroker   bool
 	net           net.Listener
+	options       ListenerOptions
 	endpoints     string // see Listener.Endpoints; if empty, the listener's own name is used
 	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
 }
@@ -61,18 +62,49 @@ const (
 
 // Listen binds a socket. Connections are not accepted until [Server.Serve] is called.
 func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, error) {
-	nl, err := listenConfig(&o).Listen(ctx, "tcp", net.JoinHostPort(o.Host, strconv.Itoa(o.Port)))
-	if err != nil {
-		return nil, fmt.Errorf("listener %s: %w", o.Name, err)
-	}
-	if o.Backlog > 0 {
-		setBacklog(nl.(*net.TCPListener), o.Backlog)
-	}
 	l := &Listener{server: s, name: o.Name, auth: o.Authenticator, authenticates: o.Authenticator.TLS() != nil || o.Authenticator.Gate() != nil,
-		interBroker: o.InterBroker, net: nl}
+		interBroker: o.InterBroker, options: o}
+	if err := l.bind(ctx, o.Port); err != nil {
+		return nil, err
+	}
 	s.connections.add(l.name, l.interBroker)
 	s.listeners = append(s.listeners, l)
 	return l, nil
+}
+
+func (l *Listener) bind(ctx context.Context, port int) error {
+	nl, err := listenConfig(&l.options).Listen(ctx, "tcp", net.JoinHostPort(l.options.Host, strconv.Itoa(port)))
+	if err != nil {
+		return fmt.Errorf("listener %s: %w", l.name, err)
+	}
+	if l.options.Backlog > 0 {
+		setBacklog(nl.(*net.TCPListener), l.options.Backlog)
+	}
+	l.net = nl
+	return nil
+}
+
+// RefuseDuring closes the listeners' sockets, calls wait, and binds them again. A client that connects in between is
+// refused and asks another broker at once; at a bound socket it would wait for an answer. A socket whose port the system
+// chose stays open: no client knows it yet, and another process could get it. RefuseDuring must be called before
+// [Server.Serve], and not concurrently with other methods.
+func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) error) error {
+	var closed []*Listener
+	for _, l := range s.listeners {
+		if l.options.Port != 0 {
+			l.net.Close()
+			closed = append(closed, l)
+		}
+	}
+	if err := wait(ctx); err != nil {
+		return err
+	}
+	for _, l := range closed {
+		if err := l.bind(ctx, l.options.Port); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // accept serves connections until the listener is closed. If the process has no file descriptor left, accept pauses and

@@ -1,11 +1,14 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"math"
+	"net"
 	"net/netip"
+	"os"
 	"testing"
 	"time"
 
@@ -65,6 +68,37 @@ func startServer(t *testing.T, h Handler) (s *Server, address string) {
 		s.Wait()
 	})
 	return s, l.Addr().String()
+}
+
+func TestConnectionsAreRefusedDuringWait(t *testing.T) {
+	// The port is below those that the system hands out, so no other socket gets it by accident while it is closed.
+	s := New(Options{Handler: noRequests{}})
+	defer s.Close()
+	var l *Listener
+	for port := 12000 + os.Getpid()%4000; l == nil; port++ {
+		var err error
+		if l, err = s.Listen(t.Context(), ListenerOptions{Name: "A", Host: "127.0.0.1", Port: port, Authenticator: plaintext{}}); err != nil && port > 17000 {
+			t.Fatal(err)
+		}
+	}
+	connects := func() bool {
+		conn, err := net.Dial("tcp", l.Addr().String())
+		if err == nil {
+			conn.Close()
+		}
+		return err == nil
+	}
+	if err := s.RefuseDuring(t.Context(), func(context.Context) error {
+		if connects() {
+			t.Error("a client connects during the wait")
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if !connects() {
+		t.Error("a client is refused after the wait")
+	}
 }
 
 // request is a frame with a header of version 1 and no body.
