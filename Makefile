@@ -21,7 +21,7 @@ tools: ## installs every program, header and module that tests use (tests/tools)
 cluster: build ## three brokers on this machine, until interrupted; it says how to use them
 	./$(BIN) dev-cluster
 
-test: tools check deploy-test interop-short security-short conformance-short diskdiff suites-short cluster-short upgrade-test crash-short torture-short robustness-short ## all that CI runs; Go, make and git are all it needs
+test: tools check deploy-test interop-short security-short conformance-short diskdiff suites-short cluster-short kraft-short upgrade-test crash-short torture-short robustness-short ## all that CI runs; Go, make and git are all it needs
 
 check: fmt vet vet-others lint race allocations ## format, vet, lint, tests with the race detector
 

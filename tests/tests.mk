@@ -212,9 +212,18 @@ kraft-soak: ## the same cluster with networks and disks of its own, for an hour:
 	$(FAULTS) -machines -controllers 3 -apache apache-4.4.0 -broker barnabas,apache-4.4.0,apache-4.4.0 -rate 10 -producers 2 -patience 10m \
 		-only kill,killTwo,freeze,stop,killController,freezeController,isolateController,partControllers,isolate,partPair,fullDisk $(KRAFT_SOAK_FLAGS)
 
-kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours under load, one after the other, and back
-	$(FAULTS) -controllers 3 -replace $(CLUSTER_FLAGS)
-	$(FAULTS) -controllers 3 -replace -apache apache-3.9.2 $(CLUSTER_FLAGS)
+.PHONY: kraft-short
+
+# The load on Apache Kafka 3.9, which has none of the newer kinds of groups, and on 4.
+KRAFT_LOAD_3 := -ledgers input,records,transactions,offsets,probes,copy,counts
+KRAFT_LOAD_4 := -ledgers input,records,transactions,offsets,probes,copies,counts,members,shares -protocol streams
+
+kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours under load, and back; no producer may wait more than a second
+	$(FAULTS) -controllers 3 -replace -max-wait 1s $(KRAFT_LOAD_4) $(CLUSTER_FLAGS); first=$$?; \
+	$(FAULTS) -controllers 3 -replace -max-wait 1s -apache apache-3.9.2 $(KRAFT_LOAD_3) $(CLUSTER_FLAGS) && exit $$first
+
+kraft-short: ## a sample of it: one broker is replaced and replaced back, without Kafka Streams and without a limit on waits
+	$(FAULTS) -controllers 1 -brokers 1 -replace -once -rate 20 -producers 2 -ledgers input,records,transactions,copy,members,shares $(CLUSTER_FLAGS)
 
 zookeeper-replace: ## three brokers of Apache Kafka replaced by ours under load, one after the other, and back
 	$(FAULTS) -replace $(CLUSTER_FLAGS)

@@ -58,6 +58,8 @@ type settings struct {
 	protocol     string
 	leaderAcks   bool
 	replace      bool
+	once         bool
+	maxWait      time.Duration
 	apache       string
 	upgradeFrom  string
 	move         bool
@@ -81,12 +83,15 @@ func main() {
 	flag.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
 	flag.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
 	flag.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
-	flag.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "what goes on meanwhile and is checked; also input, copies (which copy it) and counts (Kafka Streams, which counts it)")
+	flag.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "what goes on meanwhile and is checked; also input and, after it, what reads it: "+
+		"copy (a classic group copies it in transactions), copies (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
 	flag.IntVar(&s.rate, "rate", 100, "records per second and partition")
 	flag.IntVar(&s.producers, "producers", 3, "of transactions")
 	flag.StringVar(&s.protocol, "protocol", "classic", "group protocol of Kafka Streams: classic or streams")
 	flag.BoolVar(&s.leaderAcks, "acks1", false, "write all records with acks=1, which is safe only where no leader loses its log or is replaced by force")
 	flag.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
+	flag.BoolVar(&s.once, "once", false, "with -replace, only there and back on the brokers' own disks")
+	flag.DurationVar(&s.maxWait, "max-wait", 0, "fail in the end if a producer has waited longer at a step, and explain such waits; 0 is no limit")
 	flag.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
 	flag.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
 	flag.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
@@ -150,11 +155,13 @@ func (s *settings) run() error {
 		if s.Controllers > 0 {
 			s.apache = cmp.Or(s.apache, string(peers.Apache44))
 			s.brokers = s.apache
+			s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/migrate-from-kraft.md advises
 		}
 	}
 	if s.move {
 		s.prepareMove()
 	}
+	s.Planned = s.replace && s.Controllers > 0 || s.maxWait > 0
 	s.ControllerKind = peers.Kind(cmp.Or(s.apache, string(peers.Barnabas)))
 	for kind := range strings.SplitSeq(s.brokers, ",") {
 		s.Kinds = append(s.Kinds, peers.Kind(kind))
@@ -197,6 +204,9 @@ func (s *settings) chooseFaults() (chosen []fault, err error) {
 		steps := upgrades()
 		if s.replace {
 			steps = replacements(peers.Kind(s.brokers))
+		}
+		if s.once {
+			steps = steps[:2]
 		}
 		for _, f := range steps {
 			chosen = append(chosen, slices.Repeat([]fault{f}, s.Brokers)...)
@@ -264,14 +274,20 @@ func (r *run) addLedgers(random *rand.Rand) error {
 			r.ledgers = append(r.ledgers, input)
 		case "copies":
 			r.ledgers = append(r.ledgers, ledger.NewCopies(input, "classic", own), ledger.NewCopies(input, "consumer", own))
+		case "copy":
+			r.ledgers = append(r.ledgers, ledger.NewCopies(input, "classic", own))
+		case "members":
+			r.ledgers = append(r.ledgers, ledger.NewMembers(input, own))
+		case "shares":
+			r.ledgers = append(r.ledgers, ledger.NewShares(input, own))
 		case "counts":
 			r.ledgers = append(r.ledgers, ledger.NewCounts(input, r.protocol, own))
 		default:
 			return fmt.Errorf("there is no ledger %q", name)
 		}
-	}
-	if needsInput := strings.Contains(r.settings.ledgers, "copies") || strings.Contains(r.settings.ledgers, "counts"); needsInput && r.ledgers[0] != ledger.Ledger(input) {
-		return errors.New("the ledgers copies and counts need the ledger input before them")
+		if slices.Contains([]string{"copy", "copies", "counts", "members", "shares"}, name) && r.ledgers[0] != ledger.Ledger(input) {
+			return fmt.Errorf("the ledger %s needs the ledger input as the first one", name)
+		}
 	}
 	if r.settings.transactions > 0 && r.transactions == nil {
 		return errors.New("-transactions needs the ledger transactions")

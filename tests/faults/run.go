@@ -23,6 +23,7 @@ type run struct {
 	probes       *ledger.Probes       // one of them, or nil
 	transactions *ledger.Transactions // the same
 	counts       map[string]int       // of faults, by name
+	waits        []stepWait
 }
 
 // all starts the load, has the faults happen, and checks what is left.
@@ -40,7 +41,10 @@ func (r *run) all() error {
 			return err
 		}
 	}
-	return r.finish()
+	if err := r.finish(); err != nil {
+		return err
+	}
+	return r.checkWaits()
 }
 
 func (r *run) goesOn(count int, passed time.Duration) bool {
@@ -65,6 +69,9 @@ func (r *run) cycle(n int) error {
 	}
 	if r.probes != nil {
 		r.probes.ResetGap()
+	}
+	if n == 0 && r.Planned {
+		r.c.TakeWaits(0) // the measuring begins
 	}
 	fmt.Printf("%s %d: %s, broker %d\n", time.Now().Format(time.TimeOnly), n+1, f.name, node.ID)
 	r.counts[f.name]++
@@ -91,7 +98,7 @@ func (r *run) cycle(n int) error {
 			return fmt.Errorf("after %s of broker %d: %w", f.name, node.ID, err)
 		}
 	}
-	return nil
+	return r.noteWaits(fmt.Sprintf("broker %d %s", node.ID, f.name))
 }
 
 // choose returns the next fault and the broker that it happens to.

@@ -30,8 +30,9 @@ type cluster struct {
 	committed map[string]int64 // newest offset of each group
 }
 
-// startBoth starts a cluster with a number of brokers of ours. All nodes have the common settings.
-func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]string) *cluster {
+// startBoth starts a cluster with a number of brokers of ours. All nodes have the common settings. Format has more arguments of
+// kafka-storage format.
+func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]string, format ...string) *cluster {
 	t.Helper()
 	tools.Need(t, "java", "mvn")
 	cache, err := peers.OpenCache(io.Discard)
@@ -56,7 +57,7 @@ func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]stri
 		maps.Copy(settings, shareSettings)
 		maps.Copy(settings, config)
 		maps.Copy(settings, common)
-		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Port: port, Config: settings,
+		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Port: port, Config: settings, Format: format,
 			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
 		if err != nil {
 			t.Error(err)
@@ -120,9 +121,9 @@ func protect(t *testing.T) map[string]string {
 var apache = flag.String("apache", string(peers.Apache44), "the version of Apache Kafka")
 
 // A Barnabas serves beside a broker of Apache Kafka under its controller: each leads and follows, coordinates groups and
-// transactions, and hands all of it over to the other when it stops.
+// transactions, and hands all of it over to the other when it stops. The cluster's features are upgraded while both run.
 func TestBrokerUnderApacheControllers(t *testing.T) {
-	c := startBoth(t, peers.Kind(*apache), 1, protect(t))
+	c := startBoth(t, peers.Kind(*apache), 1, protect(t), oldestRelease...)
 	c.CreateTopic("orders", []int32{2, 1}, []int32{1, 2})
 	for n, leader := range []int32{2, 1} {
 		c.WaitForLeader("orders", int32(n), func(id int32) bool { return id == leader })
@@ -131,6 +132,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.Produce("orders", 2, "at first")
 	c.commitAndTransact("at first")
 	if peers.Kind(*apache).IsApache4() {
+		c.upgradeFeatures()
 		c.shareStates()
 	}
 	c.administrate()

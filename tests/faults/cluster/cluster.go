@@ -40,6 +40,8 @@ type Options struct {
 	ZooKeeper      bool
 	DynamicQuorum  bool              // Apache's controllers are named by controller.quorum.bootstrap.servers
 	Config         map[string]string // more configuration
+	// Planned says that only an operator's steps happen: applications do not crash, and Cluster.Waits is kept.
+	Planned bool
 }
 
 // Cluster is the nodes and what all clients share.
@@ -49,6 +51,7 @@ type Cluster struct {
 	Admin  *kadm.Client
 	// Connections are those of clients that do not crash.
 	Connections Connections
+	Waits       Waits
 
 	nodes     []*Node // the brokers, numbered from 1, then the controllers
 	client    *kgo.Client
@@ -169,15 +172,14 @@ func (c *Cluster) Addresses() (list []string) {
 
 // ClientOptions are the options of every client, and more. Name is that of the client in the common log.
 func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
-	return append([]kgo.Opt{
+	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(c.Addresses()...), kgo.Dialer(c.Connections.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		// A client leaves a frozen broker soon.
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(2 * time.Second), kgo.RequestTimeoutOverhead(3 * time.Second), kgo.ProduceRequestTimeout(5 * time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		// A broker of Apache Kafka 3.9 on ZooKeeper does not know any topic just after its start.
 		kgo.UnknownTopicRetries(-1),
-		kgo.WithLogger(kgo.BasicLogger(c.clientLog, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") + name + " " })),
-	}, more...)
+	}, c.observe(name), more)
 }
 
 // CreateTopic creates a topic with as many replicas as there are brokers, at most three.

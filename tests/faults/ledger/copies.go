@@ -30,6 +30,7 @@ type Copies struct {
 	stopCopying, endCrashes          context.CancelFunc
 	members                          sync.WaitGroup
 	commits, aborts, crashes, errors atomic.Int64
+	newest                           atomic.Int64 // when a transaction was last committed, in Unix nanoseconds
 }
 
 // NewCopies returns a ledger for a group of the classic or the consumer protocol.
@@ -46,6 +47,9 @@ func (l *Copies) Start() error {
 	}
 	l.copying, l.stopCopying = context.WithCancel(context.Background())
 	l.calm, l.endCrashes = context.WithCancel(context.Background())
+	if l.input.c.Planned {
+		l.endCrashes()
+	}
 	for i := range memberCount {
 		own := rand.New(rand.NewSource(l.random.Int63()))
 		l.members.Go(func() {
@@ -55,6 +59,14 @@ func (l *Copies) Start() error {
 		})
 	}
 	return nil
+}
+
+// Silent implements [Ledger]. Members that crash may be silent for long.
+func (l *Copies) Silent(since time.Time) string {
+	if !l.input.c.Planned || l.newest.Load() > since.UnixNano() {
+		return ""
+	}
+	return l.topic() + " "
 }
 
 // Finish implements [Ledger].
@@ -140,6 +152,7 @@ func (l *Copies) one(session *kgo.GroupTransactSession, commit bool) error {
 		l.errors.Add(1)
 	case done:
 		l.commits.Add(1)
+		l.newest.Store(time.Now().UnixNano())
 	default:
 		l.aborts.Add(1)
 	}

@@ -39,6 +39,7 @@ type Counts struct {
 	instances      sync.WaitGroup
 	classPath      string
 	crashes        atomic.Int64
+	newest         atomic.Int64 // when a committed count was last read, in Unix nanoseconds
 }
 
 // NewCounts returns a ledger for Kafka Streams with the classic or the streams group protocol.
@@ -60,6 +61,12 @@ func (l *Counts) Start() error {
 	}
 	l.running, l.stop = context.WithCancel(context.Background())
 	l.calm, l.endKills = context.WithCancel(context.Background())
+	if l.input.c.Planned {
+		l.endKills()
+		if err := l.watch(); err != nil {
+			return err
+		}
+	}
 	for i := range instanceCount {
 		own := rand.New(rand.NewSource(l.random.Int63()))
 		l.instances.Go(func() {
@@ -72,6 +79,31 @@ func (l *Counts) Start() error {
 		})
 	}
 	return nil
+}
+
+// watch notes when counts are committed, for as long as the application runs.
+func (l *Counts) watch() error {
+	client, err := kgo.NewClient(l.input.c.ClientOptions("reader-"+counts, kgo.ConsumeTopics(counts), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	if err != nil {
+		return err
+	}
+	l.instances.Go(func() {
+		defer client.Close()
+		for l.running.Err() == nil {
+			if client.PollFetches(l.running).NumRecords() > 0 {
+				l.newest.Store(time.Now().UnixNano())
+			}
+		}
+	})
+	return nil
+}
+
+// Silent implements [Ledger]. Instances that are killed may be silent for long.
+func (l *Counts) Silent(since time.Time) string {
+	if !l.input.c.Planned || l.newest.Load() > since.UnixNano() {
+		return ""
+	}
+	return counts + " "
 }
 
 // Finish implements [Ledger].

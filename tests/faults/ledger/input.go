@@ -19,7 +19,7 @@ const (
 	wordCount = 50 // different ones
 )
 
-// Input is a topic of words that applications read: [Copies] and [Counts]. Each record is "WORD NUMBER".
+// Input is a topic of words that applications read: [Copies], [Counts], [Members] and [Shares]. Each record is "WORD NUMBER".
 type Input struct {
 	base
 	c      *cluster.Cluster

@@ -205,9 +205,11 @@ func (l *Transactions) one(client *kgo.Client, connections *cluster.Connections,
 	if commit {
 		tx.state.Store(asked)
 	}
+	began := time.Now()
 	if err := client.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
 		return err
 	}
+	l.c.Waits.Note(fmt.Sprint("producer-", producer), "the end of a transaction", began)
 	if commit {
 		tx.state.Store(committed)
 	}
