@@ -235,7 +235,7 @@ func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	defer cancel()
 	ctx, stop := s.quorum.whileActive(ctx)
 	defer stop()
-	ctx, done, err := s.begin(ctx)
+	ctx, done, err := s.begin(ctx, readers)
 	if err != nil {
 		return nil, err
 	}

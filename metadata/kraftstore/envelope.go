@@ -3,6 +3,7 @@ package kraftstore
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net/netip"
 
 	"github.com/barnabas-broker/barnabas/metadata/origin"
@@ -22,6 +23,10 @@ type forwarded struct {
 	client origin.Client
 }
 
+// maxForwardBytes limits a request of Forward. Any client that has logged in may create a token, and fields that the handler
+// does not know are forwarded too. The handler limits the token itself to half of this.
+const maxForwardBytes = 128 << 10
+
 // Forward sends a client's request to the controller as it is, in the version that is set, and returns the answer when the
 // image shows its effects. It is for delegation tokens, whose ids and times the controller chooses. The context must have an
 // [origin.Client]. If the controller changes during the request, the request may be carried out twice.
@@ -29,12 +34,16 @@ func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, err
 	if _, ok := origin.Of(ctx); !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "A request without a client cannot be forwarded.")
 	}
+	if len(r.AppendTo(nil)) > maxForwardBytes {
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The request is larger than %d bytes.", maxForwardBytes)
+	}
 	answer, _, err := s.command(ctx, r)
 	return answer, err
 }
 
 // send sends a request on a connection. The answer to a forwarded request is the one inside the Envelope, or the
-// EnvelopeResponse itself if the controller has refused the Envelope.
+// EnvelopeResponse itself if the controller has refused the Envelope. The error is errAnswer if the controller has answered
+// with bytes that cannot be read: the command may have taken effect, and another attempt would get the same answer.
 func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	f, ok := r.(forwarded)
 	if !ok {
@@ -51,7 +60,10 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	if envelope.ErrorCode != 0 {
 		return envelope, nil
 	}
-	return f.open(envelope.ResponseData)
+	if answer, err = f.open(envelope.ResponseData); err != nil {
+		return nil, errors.Join(errAnswer, err)
+	}
+	return answer, nil
 }
 
 // envelope encodes the request and its client.
@@ -87,7 +99,7 @@ func (f forwarded) open(data []byte) (kmsg.Response, error) {
 		header++ // the number of tags
 	}
 	if len(data) < header || answer.IsFlexible() && data[4] != 0 {
-		return nil, errAnswer
+		return nil, errors.New("the header of the response is invalid")
 	}
 	if _, err := schema.CheckResponse(f.Key(), f.GetVersion(), data[header:]); err != nil {
 		return nil, err

@@ -232,12 +232,18 @@ func (q *quorum) close() {
 // retryPause is the pause before a controller is asked again.
 const retryPause = 50 * time.Millisecond
 
+// maxBroken is how often a client's command is sent without getting an answer. A controller closes the connection at every
+// attempt if the request is larger than it accepts. The limit is above maxIdle, because idle connections may all be closed.
+const maxBroken = maxIdle + 6
+
 // ask sends a request to the active controller and returns its answer. If the connection breaks or the controller is no
 // longer active, ask retries with the next active controller until ctx ends. After a retry, mayRepeat is true: an earlier
-// attempt may have taken effect without being acknowledged, so the answer may say that there was nothing left to do.
+// attempt may have taken effect without being acknowledged, so the answer may say that there was nothing left to do. A
+// client's command also ends after maxBroken broken connections.
 func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	for {
-		if ctx.Err() != nil {
+	_, ofClient := r.(forwarded)
+	for broken := 0; ; {
+		if ctx.Err() != nil || ofClient && broken == maxBroken {
 			return nil, mayRepeat, protocol.ErrRequestTimedOut
 		}
 		c, err := q.connect(ctx)
@@ -248,13 +254,16 @@ func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response,
 			continue
 		}
 		answer, err := send(ctx, c, r)
-		if errors.Is(err, protocol.ErrUnsupportedVersion) {
+		if errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, errAnswer) {
 			q.release(c, true)
 			return nil, mayRepeat, err
 		}
 		q.release(c, err != nil)
 		if err == nil && !isInactive(answer) {
 			return answer, mayRepeat, nil
+		}
+		if err != nil {
+			broken++
 		}
 		mayRepeat = true
 		select {

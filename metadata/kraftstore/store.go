@@ -48,7 +48,7 @@ type Store struct {
 	publisher *metadata.Publisher
 	quorum    *quorum
 	decider   *controller.Controller // only used to check broker settings
-	turns     chan struct{}          // semaphore: one element per client command in flight
+	turns     *turns
 	// commandTimeout limits the duration of every client command, even if the caller sets no deadline.
 	commandTimeout time.Duration
 	failed         chan error
@@ -65,9 +65,6 @@ type Store struct {
 	applied    atomic.Int64                     // offset of the last record in the image
 	progress   atomic.Pointer[chan struct{}]    // closed and replaced when the applied offset increases
 }
-
-// maxCommands limits the number of concurrent client commands. Each needs its own connection to the controller.
-const maxCommands = 32
 
 // oldestMetadataVersion is 3.9-IV0. At older levels, the controllers of Apache Kafka 3.9 write different records.
 const oldestMetadataVersion = 21
@@ -89,7 +86,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(log.image), quorum: newQuorum(opts.Controllers, opts.Dial),
-		decider: controller.New(controller.Options{Schema: opts.Schema, LocalBroker: opts.NodeID}), turns: make(chan struct{}, maxCommands),
+		decider: controller.New(controller.Options{Schema: opts.Schema, LocalBroker: opts.NodeID}), turns: newTurns(),
 		commandTimeout: defaultCommandTimeout, failed: make(chan error, 1)}
 	s.applied.Store(-1)
 	s.registered.Store(-1)
@@ -187,7 +184,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 // mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect. If ctx has an
 // [origin.Client], the command is sent in the name of that client.
 func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	ctx, done, err := s.begin(ctx)
+	ctx, done, err := s.begin(ctx, senderOf(ctx, thisBroker))
 	if err != nil {
 		return nil, false, err
 	}
@@ -202,26 +199,25 @@ func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Respon
 	return answer, mayRepeat, err
 }
 
-// begin waits for one of the maxCommands slots for client commands. The returned context ends after commandTimeout at the
+// begin waits for a slot for one command of a sender. The returned context ends after commandTimeout at the
 // latest, because a controller may never answer a request, for example one that is larger than it accepts. The caller must
 // call done.
-func (s *Store) begin(ctx context.Context) (_ context.Context, done func(), err error) {
+func (s *Store) begin(ctx context.Context, from sender) (_ context.Context, done func(), err error) {
 	if ctx.Err() != nil {
 		return nil, nil, protocol.ErrRequestTimedOut
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
-	select {
-	case s.turns <- struct{}{}:
-		return ctx, func() { <-s.turns; cancel() }, nil
-	case <-ctx.Done():
+	free, ok := s.turns.take(ctx, from)
+	if !ok {
 		cancel()
 		return nil, nil, protocol.ErrRequestTimedOut
 	}
+	return ctx, func() { free(); cancel() }, nil
 }
 
-// refresh is like catchUp, but for a client command: it first waits for one of the maxCommands slots.
+// refresh is like catchUp, but for a client command: it first waits for a slot.
 func (s *Store) refresh(ctx context.Context) error {
-	ctx, done, err := s.begin(ctx)
+	ctx, done, err := s.begin(ctx, senderOf(ctx, readers))
 	if err != nil {
 		return err
 	}

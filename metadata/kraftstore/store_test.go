@@ -519,11 +519,11 @@ func TestQuestionsAboutTheQuorumAreBounded(t *testing.T) {
 	for range 2 * maxCommands {
 		asking.Go(func() { s.Quorum() })
 	}
-	for range maxCommands {
+	for range maxSenderCommands {
 		<-asked
 	}
-	if len(s.turns) != maxCommands {
-		t.Errorf("%d commands are under way", len(s.turns))
+	if len(s.turns.all) != maxSenderCommands {
+		t.Errorf("%d commands are under way", len(s.turns.all))
 	}
 	close(answer)
 	asking.Wait()

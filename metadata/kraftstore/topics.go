@@ -30,8 +30,29 @@ func inOrder[T any](items []T, name func(*T) string) []string {
 	return append(once, repeated...)
 }
 
-// CreateTopics implements metadata.Store.
+// CreateTopics implements metadata.Store. The handler does not authorize a topic that is named twice, so such a topic is
+// refused here and is not sent to the controller.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
+	named := map[string]int{}
+	for i := range in.Topics {
+		named[in.Topics[i].Name]++
+	}
+	names := inOrder(in.Topics, func(t *metadata.NewTopic) string { return t.Name })
+	in.Topics = slices.DeleteFunc(slices.Clone(in.Topics), func(t metadata.NewTopic) bool { return named[t.Name] > 1 })
+	results, err := s.createTopics(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names[len(in.Topics):] {
+		results = append(results, metadata.CreateTopicResult{Name: name, Partitions: -1, ReplicationFactor: -1, Err: errDuplicateTopic})
+	}
+	return results, nil
+}
+
+var errDuplicateTopic = protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic name.")
+
+// createTopics creates topics whose names differ.
+func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	if len(in.Topics) == 0 { // all were refused: a client without rights must not use up the slots for commands
 		return nil, nil
 	}
@@ -59,7 +80,8 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		made[topics[i].Topic] = &topics[i]
 	}
 	var results []metadata.CreateTopicResult
-	for _, name := range inOrder(in.Topics, func(t *metadata.NewTopic) string { return t.Name }) {
+	for _, asked := range in.Topics {
+		name := asked.Name
 		t := made[name]
 		if t == nil {
 			results = append(results, metadata.CreateTopicResult{Name: name, Err: protocol.ErrUnknownServerError})
@@ -101,7 +123,7 @@ func topicConfigs(all []kmsg.CreateTopicsResponseTopicConfig) map[string]string 
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	if len(refs) == 0 { // as in CreateTopics
+	if len(refs) == 0 { // as in createTopics
 		return nil, nil
 	}
 	r := kmsg.NewPtrDeleteTopicsRequest()
@@ -161,7 +183,7 @@ func sortAsAsked(results []metadata.DeleteTopicResult, refs []metadata.TopicRef)
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	if len(in.Topics) == 0 { // as in CreateTopics
+	if len(in.Topics) == 0 { // as in createTopics
 		return nil, nil
 	}
 	r := kmsg.NewPtrCreatePartitionsRequest()
