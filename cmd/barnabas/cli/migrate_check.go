@@ -40,7 +40,7 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 		}
 	default:
 		v.Step, down = fmt.Sprintf("replace Apache Kafka by Barnabas on broker %d", id), -1
-		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), brokerObstacles(n.Settings))
+		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), n.obstacles())
 	}
 	v.Reasons = slices.Concat(v.Reasons, m.quorumTrouble(), m.partitionTrouble(down))
 	if o.emptyDisk {
@@ -63,7 +63,8 @@ const controllersTogether = "Barnabas has no vote among Apache Kafka's controlle
 // checkControllers decides whether Apache Kafka's controllers can be stopped now, for Barnabas to take over their metadata.
 // A broker of Apache Kafka cannot follow Barnabas controllers, and no leader can be elected while the controllers are down.
 func (m *migration) checkControllers() stepVerdict {
-	v := stepVerdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step"}}
+	v := stepVerdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step",
+		"rules that only the controllers have end with it: barnabas migrate plan compares their server.properties with the brokers"}}
 	for _, b := range m.Brokers {
 		switch n := m.Nodes[b.ID]; {
 		case n == nil:

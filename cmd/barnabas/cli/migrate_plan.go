@@ -73,7 +73,7 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 			obstacles.add(b.ID, "is a controller too. "+controllersTogether+
 				". Move its replicas to other brokers and make it a controller only, or stop the whole cluster and start it with --import")
 		}
-		obstacles.add(b.ID, brokerObstacles(n.Settings)...)
+		obstacles.add(b.ID, n.obstacles()...)
 		differences.add(b.ID, settingDifferences(n.Settings)...)
 		differences.add(b.ID, m.restartOutage(b.ID)...)
 		if n.MetadataLevel > m.supported(metadataVersion).Max {
@@ -85,11 +85,13 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 
 	sawController := false
 	for _, f := range files {
-		sawController = sawController || strings.Contains(f.Settings["process.roles"], "controller")
+		sawController = sawController || f.isOfController()
 		for _, line := range settingObstacles(f.Settings) {
 			p.Obstacles = append(p.Obstacles, f.Path+": "+line)
 		}
 	}
+	lost := m.lostRules(files)
+	p.Obstacles, p.Differences = append(p.Obstacles, lost...), append(p.Differences, uncheckedRules(files)...)
 	if !sawController {
 		p.Differences = append(p.Differences, "the settings and plugins of the controllers were not checked: add their server.properties to this command")
 	}
@@ -98,12 +100,12 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 			"key stores, logins and other secrets were not checked: run barnabas doctor server.properties on each machine",
 			"metrics are served for Prometheus, not by JMX: docs/metrics.md has their names")
 	}
-	m.planSteps(&p, apache)
+	m.planSteps(&p, apache, lost)
 	return p
 }
 
-// planSteps adds the remaining steps to a plan, and checks the first one.
-func (m *migration) planSteps(p *migrationPlan, apache []int32) {
+// planSteps adds the remaining steps to a plan, and checks the first one. lost is the result of lostRules.
+func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
 	p.Steps = []string{}
 	if slices.ContainsFunc(p.Controllers, func(id int32) bool { return m.Nodes[id] != nil && m.Nodes[id].IsOurs }) {
 		p.Next = stepVerdict{Step: "nothing is left to do, the controllers are Barnabas nodes", Go: true, Reasons: []string{}, Notes: []string{}}
@@ -119,6 +121,8 @@ func (m *migration) planSteps(p *migrationPlan, apache []int32) {
 		p.Next = m.checkBroker(apache[0], stepOptions{})
 	} else {
 		p.Next = m.checkControllers()
+		p.Next.Reasons = append(p.Next.Reasons, lost...)
+		p.Next.Go = len(p.Next.Reasons) == 0
 	}
 }
 
@@ -249,10 +253,13 @@ func someTopics(names []string) string {
 	return fmt.Sprintf("topic %s and %d more", names[0], len(names)-1)
 }
 
-// brokerObstacles returns the reasons why a Barnabas with a broker's settings would not join Apache Kafka's controllers.
-func brokerObstacles(settings map[string]string) []string {
-	lines := settingObstacles(settings)
-	if _, set := settings["barnabas.cluster.secret"]; set {
+// obstacles returns the reasons why a Barnabas with a broker's settings must not join Apache Kafka's controllers.
+func (n *migratingNode) obstacles() []string {
+	lines := settingObstacles(n.Settings)
+	for _, name := range n.NotInFile {
+		lines = append(lines, name+" was changed while the broker ran, and Barnabas would use the old value: write the new one to server.properties, and restart the broker")
+	}
+	if _, set := n.Settings["barnabas.cluster.secret"]; set {
 		lines = append(lines, "barnabas.cluster.secret: Apache Kafka's nodes cannot prove it, so it must not be set in a mixed cluster")
 	}
 	return lines

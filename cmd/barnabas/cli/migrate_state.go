@@ -26,6 +26,7 @@ type migratingNode struct {
 	IsOurs        bool
 	MetadataLevel int16             // the highest metadata.version that it supports, which tells the release of Apache Kafka
 	Settings      map[string]string // those that are set, in its file or dynamically; a secret has the value ""
+	NotInFile     []string          // settings that were changed while it ran, and that Barnabas reads only from the file
 	Dirs          []dirSpace
 }
 
@@ -87,6 +88,7 @@ func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange
 func (n *migratingNode) readSettings(ctx context.Context, broker kmsg.Requestor, id int32) error {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: number(id)}}
+	req.IncludeSynonyms = true
 	answer, err := broker.Request(ctx, req)
 	if err != nil {
 		return failed(err, "cannot read the settings of broker %d", id)
@@ -96,6 +98,9 @@ func (n *migratingNode) readSettings(ctx context.Context, broker kmsg.Requestor,
 	for _, r := range resources {
 		for _, c := range r.Configs {
 			n.IsOurs = n.IsOurs || c.Name == ownKey && c.Value != nil
+			if listenersDifferFromFile(&c) {
+				n.NotInFile = append(n.NotInFile, c.Name)
+			}
 			if c.Source == kmsg.ConfigSourceDefaultConfig {
 				continue
 			}

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -165,6 +168,55 @@ func TestMigrationPlanShowsTheNextStep(t *testing.T) {
 		"1. barnabas migrate check 2", "3. If the controllers", "\nGo: replace Apache Kafka by Barnabas on broker 2\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, &out)
+		}
+	}
+}
+
+// Apache Kafka's controllers enforce these settings. After the move only the brokers do.
+func TestMigrationPlanNamesRulesThatOnlyControllersHave(t *testing.T) {
+	const authorizer, class = "authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	const deletion, lifetime, expiry = "delete.topic.enable", "delegation.token.max.lifetime.ms", "delegation.token.expiry.time.ms"
+	for _, tt := range []struct {
+		name, controller, broker string // "" is not set
+		obstacle                 bool
+	}{
+		{authorizer, class, "", true}, {authorizer, class, class, false}, {authorizer, "", class, false},
+		{deletion, "False", "", true}, {deletion, "false", "false", false}, {deletion, "", "false", false},
+		{lifetime, "3600000", "", true}, {lifetime, "3600000", "60000", false}, {expiry, "", "999999999", true},
+	} {
+		m := changedMigration([]migrationChange{replacedBrokers(1, 2, 3), withSetting(tt.name, tt.broker)})
+		p := m.plan([]settingsFile{{Path: "c.properties", Settings: map[string]string{"process.roles": "controller", tt.name: tt.controller}}})
+		var want []string
+		if tt.obstacle {
+			want = []string{"broker 1,2,3: " + tt.name}
+		}
+		if !linesMatch(p.Obstacles, want) || p.Next.Go == tt.obstacle {
+			t.Errorf("%+v: obstacles %q, %+v", tt, p.Obstacles, p.Next)
+		}
+		if says := strings.Contains(strings.Join(p.Differences, "\n"), "super.users"); says != (tt.controller == class) {
+			t.Errorf("%+v: differences %q", tt, p.Differences)
+		}
+	}
+}
+
+// describedAs is a broker that describes its settings.
+type describedAs []kmsg.DescribeConfigsResponseResourceConfig
+
+func (d describedAs) Request(context.Context, kmsg.Request) (kmsg.Response, error) {
+	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{Configs: d}}}, nil
+}
+
+// Barnabas opens the listeners of its file, and so would open one again that was removed while Apache Kafka ran.
+func TestListenersThatDifferFromTheFileStopTheStep(t *testing.T) {
+	now := "SSL://:9093"
+	for inFile, reasons := range map[string][]string{now: nil, now + ",PLAINTEXT://:9092": {"listeners was changed"}} {
+		m := healthyMigration()
+		err := m.Nodes[1].readSettings(t.Context(), describedAs{{Name: "listeners", Value: &now, Source: kmsg.ConfigSourceDynamicBrokerConfig,
+			ConfigSynonyms: []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{
+				{Name: "listeners", Value: &now, Source: kmsg.ConfigSourceDynamicBrokerConfig},
+				{Name: "listeners", Value: &inFile, Source: kmsg.ConfigSourceStaticBrokerConfig}}}}, 1)
+		if v, p := m.checkBroker(1, stepOptions{}), m.plan(nil); err != nil || !linesMatch(v.Reasons, reasons) || !linesMatch(p.Obstacles, reasons) {
+			t.Errorf("%s: reasons %q, obstacles %q, %v", inFile, v.Reasons, p.Obstacles, err)
 		}
 	}
 }
