@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
@@ -101,12 +102,15 @@ func (h *Handlers) HandleCreateDelegationToken(r *server.Request) {
 	t := metadata.DelegationToken{ID: auth.NewDelegationTokenID(), Owner: owner.String(), Requester: requester.String(), Renewers: renewers,
 		IssueTimestampMs: now, MaxTimestampMs: addMs(now, lifetime)}
 	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMs(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
-	if !hasRoomForToken(h.Image(), &t) {
+	release, ok := h.tokenRoom.reserve(h.Image, &t)
+	if !ok {
 		h.Logger.Warn("refused a delegation token: the requester's tokens use too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
 		fail(protocol.ErrPolicyViolation, 0)
 		return
 	}
-	if err := h.createToken(r, *req, &t); err != nil {
+	err := h.createToken(r, *req, &t)
+	release()
+	if err != nil {
 		fail(err, 0)
 		return
 	}
@@ -152,19 +156,38 @@ const (
 	maxRequesterTokenBytes = 4 << 20
 )
 
-// hasRoomForToken reports whether a new token is within the limits. They are needed because any authenticated client may
-// create tokens, without an ACL.
-func hasRoomForToken(image *metadata.Image, t *metadata.DelegationToken) bool {
-	size := tokenMemory(t)
-	if size > maxTokenBytes {
-		return false
-	}
-	for other := range image.DelegationTokens() {
-		if other.Requester == t.Requester {
-			size += tokenMemory(other)
+// tokenRoom enforces the limits of tokens. They are needed because any authenticated client may create tokens, without an ACL.
+type tokenRoom struct {
+	mu      sync.Mutex
+	pending map[string]int // by requester, the bytes of the tokens that this broker is creating
+}
+
+// reserve reports whether a new token is within the limits. If so, the token counts as pending until the caller calls
+// release, after the store has answered. The image is read under the lock, so a token is always in it or pending.
+func (room *tokenRoom) reserve(image func() *metadata.Image, t *metadata.DelegationToken) (release func(), ok bool) {
+	size, requester := tokenMemory(t), t.Requester
+	room.mu.Lock()
+	defer room.mu.Unlock()
+	total := size + room.pending[requester]
+	for other := range image().DelegationTokens() {
+		if other.Requester == requester {
+			total += tokenMemory(other)
 		}
 	}
-	return size <= maxRequesterTokenBytes
+	if size > maxTokenBytes || total > maxRequesterTokenBytes {
+		return nil, false
+	}
+	if room.pending == nil {
+		room.pending = map[string]int{}
+	}
+	room.pending[requester] += size
+	return func() {
+		room.mu.Lock()
+		defer room.mu.Unlock()
+		if room.pending[requester] -= size; room.pending[requester] == 0 {
+			delete(room.pending, requester)
+		}
+	}, true
 }
 
 // tokenMemory returns about how many bytes a token takes in the metadata.

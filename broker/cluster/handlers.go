@@ -31,6 +31,7 @@ type Handlers struct {
 	*request.Context
 	opts      Options
 	creations creations
+	tokenRoom tokenRoom
 	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
 }
 

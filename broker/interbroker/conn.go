@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
 // maxResponseBytes limits the size of a response.
@@ -131,7 +132,11 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 	if _, err := c.conn.Write(c.formatter.AppendRequest(nil, request, c.correlationID)); err != nil {
 		return nil, err
 	}
-	body, err := readFrame(c.conn, cmp.Or(c.maxResponse, maxResponseBytes), reuse)
+	most := cmp.Or(c.maxResponse, maxResponseBytes)
+	if isGreeting(request.Key()) {
+		most = min(most, maxFrameBeforeLogin)
+	}
+	body, err := readFrame(c.conn, most, reuse)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +152,17 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 		}
 		body = body[1:]
 	}
+	if isGreeting(request.Key()) {
+		if _, err := schema.CheckResponse(request.Key(), request.GetVersion(), body); err != nil {
+			return nil, err
+		}
+	}
 	return response, response.ReadFrom(body)
+}
+
+// isGreeting reports whether an API is used before the other end has proved that it is a node of the cluster.
+func isGreeting(key int16) bool {
+	return key == int16(kmsg.ApiVersions) || key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
 }
 
 // frameSizeError reports a frame whose size is not accepted.

@@ -72,7 +72,11 @@ func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 // because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
 func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*cluster, error) {
 	b := c.Broker()
-	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
+	// Of several controller listeners, open the one to which other nodes connect.
+	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
+	if i < 0 {
+		i = slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
+	}
 	if i < 0 {
 		if b.Metadata.NoController {
 			return s.followControllers(c)

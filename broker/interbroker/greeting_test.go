@@ -1,0 +1,44 @@
+package interbroker
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/protocol/schema"
+)
+
+// Any program at a node's address can answer the first requests of a connection.
+func TestAnswersBeforeTheLoginAreBounded(t *testing.T) {
+	ask := func(request kmsg.Request, body []byte) error {
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		go func() {
+			defer theirs.Close()
+			if frame, err := readFrame(theirs, 1<<20, nil); err == nil {
+				answer := append(bytes.Clone(frame[4:8]), body...) // behind the correlation id
+				theirs.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...))
+			}
+		}()
+		_, err := (&Conn{conn: ours, formatter: kmsg.NewRequestFormatter()}).Request(t.Context(), request)
+		return err
+	}
+	for _, request := range []kmsg.Request{&kmsg.ApiVersionsRequest{Version: 3}, &kmsg.SASLHandshakeRequest{Version: 1}, &kmsg.SASLAuthenticateRequest{Version: 1}} {
+		answer := request.ResponseKind()
+		answer.SetVersion(request.GetVersion())
+		body := answer.AppendTo(nil)
+		if err := ask(request, body); err != nil {
+			t.Errorf("%T: %v", answer, err)
+		}
+		if err := ask(request, append(body, make([]byte, 1<<20)...)); !IsTooLarge(err) {
+			t.Errorf("%T of a megabyte: %v", answer, err)
+		}
+		if checked := (*schema.FieldError)(nil); !errors.As(ask(request, body[:len(body)-1]), &checked) {
+			t.Errorf("a short %T was decoded without a check", answer)
+		}
+	}
+}
