@@ -86,11 +86,11 @@ func TestLeaveAfterLoadAsksForNewTargets(t *testing.T) {
 		s.settleStreams(a, b)
 		const hashAt = 6
 		key := string(memberKey(keyStreamsGroup, "g", ""))
-		s.log[key].value[hashAt] = 1 // only Apache Kafka writes a hash of the topics
+		s.log[string(key)].value[hashAt] = 1 // only Apache Kafka writes a hash of the topics
 		s.reloadStreams()
 		b.epoch = epochLeave
 		s.beatStreams(b)
-		if s.log[key].value[hashAt] != 0 {
+		if s.log[string(key)].value[hashAt] != 0 {
 			t.Error("the group's record is unchanged")
 		}
 	})
