@@ -206,14 +206,7 @@ func (m *model) topicRecords() []metadata.Record {
 				break // Kafka leaves no gaps, and partitions after a gap would be unreachable
 			}
 			if len(p.ISR) == 0 {
-				// With eligible leader replicas (KIP-966), Apache Kafka's ISR may be empty. Ours must not be, so use the
-				// first of these that is not empty: the eligible leaders, the last known ones, the first replica.
-				eligible := cmp.Or(p.Eligible, &metadata.EligibleReplicas{})
-				for _, isr := range [][]int32{eligible.Leaders, eligible.LastKnown, p.Replicas[:min(1, len(p.Replicas))]} {
-					if len(p.ISR) == 0 {
-						p.ISR = isr
-					}
-				}
+				p.ISR = lastInSync(p)
 			}
 			p.Eligible = nil
 			r.Partitions = append(r.Partitions, p)
@@ -221,4 +214,23 @@ func (m *model) topicRecords() []metadata.Record {
 		out = append(out, r)
 	}
 	return out
+}
+
+// lastInSync returns the ISR for a partition whose ISR is empty, as Apache Kafka's can be with eligible leader replicas (KIP-966).
+//
+// The result has at most one member, as when our controller fences the last leader. With two, the first one to return would
+// be elected even if it had lost its records, and the other would truncate its log. The member is the last leader, which has
+// the longest log, unless it has crashed and another replica is still eligible. If no replica is known to have all committed
+// records, the ISR stays empty, and the partition waits for an unclean election as it did before.
+func lastInSync(p *metadata.Partition) []int32 {
+	e := cmp.Or(p.Eligible, &metadata.EligibleReplicas{})
+	for _, id := range slices.Concat(e.LastKnown, e.Leaders) {
+		if p.HasReplica(id) && (len(e.Leaders) == 0 || slices.Contains(e.Leaders, id)) {
+			return []int32{id}
+		}
+	}
+	if len(p.Replicas) == 1 {
+		return p.Replicas
+	}
+	return nil
 }

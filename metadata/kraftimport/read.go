@@ -63,7 +63,7 @@ func Read(dir fs.FS) (*Metadata, error) {
 	if len(segments) == 0 && checkpoint == "" {
 		return nil, fmt.Errorf("%w: neither a segment nor a checkpoint", ErrCorrupt)
 	}
-	r := &reader{model: newModel()}
+	r := &reader{model: newModel(), checkpointEpoch: epoch}
 	if checkpoint != "" {
 		if err := r.readFile(dir, checkpoint, -1, false); err != nil {
 			return nil, err
@@ -74,7 +74,7 @@ func Read(dir fs.FS) (*Metadata, error) {
 		r.next, r.epoch = end, max(r.epoch, epoch)
 	}
 	slices.SortFunc(segments, func(a, b segment) int { return strings.Compare(a.name, b.name) })
-	if err := r.readSegments(dir, segments); err != nil {
+	if err := r.readSegments(dir, segments); err != nil && !errors.Is(err, errReplaced) {
 		return nil, err
 	}
 	if r.voters == nil {
@@ -107,6 +107,8 @@ type reader struct {
 	model *model
 	next  int64 // offset of the next record of the log
 	epoch int32
+	// checkpointEpoch is the epoch of the last record that the checkpoint covers, 0 if there is none.
+	checkpointEpoch int32
 	// voters come from the last voters record. The slice is nil if the quorum is static.
 	voters []int32
 	buf    protocol.RecordsBuffer
@@ -164,6 +166,10 @@ func (r *reader) readFile(dir fs.FS, name string, from int64, last bool) error {
 // errTorn means that a batch is cut short or does not match its checksum.
 var errTorn = fmt.Errorf("%w: torn batch", ErrCorrupt)
 
+// errReplaced means that the log goes on after the checkpoint in an older epoch than the checkpoint's. The node had fetched the
+// checkpoint from the leader, and stopped before it removed its own log. Those records were never committed.
+var errReplaced = errors.New("the checkpoint has replaced the log")
+
 const batchLengthEnd = 12 // base offset and length field
 
 func (r *reader) readBatch(src *bufio.Reader, left int64) ([]byte, protocol.RecordBatch, error) {
@@ -189,6 +195,9 @@ func (r *reader) readBatch(src *bufio.Reader, left int64) ([]byte, protocol.Reco
 }
 
 func (r *reader) applyBatch(batch []byte, h *protocol.RecordBatch, from int64) error {
+	if from >= 0 && h.LeaderEpoch < r.checkpointEpoch && h.BaseOffset+int64(h.LastOffsetDelta) >= from {
+		return errReplaced
+	}
 	r.epoch = max(r.epoch, h.LeaderEpoch)
 	err := protocol.WalkRecords(batch, h, &r.buf, func(record *protocol.Record) error {
 		if from >= 0 && record.Offset < from {

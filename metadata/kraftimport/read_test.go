@@ -245,3 +245,18 @@ func TestDirectoriesKeepTheirMeaning(t *testing.T) {
 		}
 	}
 }
+
+// A follower has fetched a snapshot of a newer epoch, and was killed before it had removed its log.
+func TestLogThatACheckpointHasReplacedIsNotRead(t *testing.T) {
+	const name = "00000000000000000473-0000000001.checkpoint"
+	dir := apacheDirectory(t)
+	dir["00000000000000000473-0000000002.checkpoint"] = dir[name]
+	delete(dir, name)
+	m, err := Read(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m.NextOffset != 473 || m.Epoch != 2 {
+		t.Errorf("offset %d, epoch %d", m.NextOffset, m.Epoch)
+	}
+}
