@@ -32,6 +32,10 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 		v.Reasons = append(v.Reasons, fmt.Sprintf("node %d is a controller: %s", id, controllersTogether))
 		return v
 	case n == nil:
+		// Nothing below is checked for a broker that is down, so the cluster must agree that it is.
+		if slices.ContainsFunc(m.Partitions, func(p clusterPartition) bool { return p.Leader >= 0 && slices.Contains(p.ISR, id) }) {
+			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d does not answer this command, but is in sync and may still run", id))
+		}
 	case n.IsOurs:
 		v.Step, down = fmt.Sprintf("take broker %d back from Barnabas to Apache Kafka", id), -1
 		v.Notes = append(v.Notes, "this is possible only while the controllers are Apache Kafka's")
@@ -45,6 +49,9 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 	v.Reasons = slices.Concat(v.Reasons, m.quorumTrouble(), m.partitionTrouble(down))
 	if o.emptyDisk {
 		v.Reasons = m.onlyCopies(id).appendTo(v.Reasons, "an empty disk would lose the only replica that is in sync")
+		if topic := m.hiddenTopic(n); topic != "" {
+			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
+		}
 	}
 	if outage := m.restart(id).Meanwhile; o.allowUnavailable {
 		v.Notes = append(v.Notes, outage...)
@@ -73,6 +80,12 @@ func (m *migration) checkControllers() stepVerdict {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d runs Apache Kafka", b.ID))
 		case m.Quorum.role(b.ID) != "":
 			v.Reasons = append(v.Reasons, fmt.Sprintf("controller %d is a Barnabas already", b.ID))
+		default:
+			for _, d := range n.Dirs {
+				if d.Failed { // a broker that cannot create its metadata store ends in the middle of the move
+					v.Reasons = append(v.Reasons, fmt.Sprintf("the data directory %s of broker %d has failed", d.Path, b.ID))
+				}
+			}
 		}
 	}
 	v.Reasons = append(v.Reasons, slices.Concat(m.quorumTrouble(), m.partitionTrouble(-1))...)
@@ -124,6 +137,23 @@ func (m *migration) onlyCopies(broker int32) *examples {
 		}
 	}
 	return &only
+}
+
+// hiddenTopic returns a topic that has a log on a broker and is missing in m.Partitions, or "" if there is none. n may be nil.
+func (m *migration) hiddenTopic(n *migratingNode) string {
+	if n == nil {
+		return ""
+	}
+	known := map[string]bool{}
+	for i := range m.Partitions {
+		known[m.Partitions[i].Topic] = true
+	}
+	for _, topic := range n.Topics {
+		if !known[topic] {
+			return topic
+		}
+	}
+	return ""
 }
 
 func (m *migration) isInSync(p *clusterPartition, id int32) bool {

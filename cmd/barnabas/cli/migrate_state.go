@@ -28,6 +28,7 @@ type migratingNode struct {
 	Settings      map[string]string // those that are set, in its file or dynamically; a secret has the value ""
 	NotInFile     []string          // settings that were changed while it ran, and that Barnabas reads only from the file
 	Dirs          []dirSpace
+	Topics        []string // those with a log in Dirs, whether or not this user may describe them
 }
 
 // dirSpace is the size of a data directory. Total and Free are -1 if the broker does not tell them.
@@ -121,6 +122,9 @@ func (n *migratingNode) readDirs(ctx context.Context, broker kmsg.Requestor, id 
 	for _, d := range resp.Dirs {
 		dir := dirSpace{Path: d.Dir, Failed: d.ErrorCode != 0, Total: d.TotalBytes, Free: d.UsableBytes}
 		for _, t := range d.Topics {
+			if len(t.Partitions) > 0 {
+				n.Topics = append(n.Topics, t.Topic)
+			}
 			for _, p := range t.Partitions {
 				dir.Data += p.Size
 			}

@@ -36,6 +36,16 @@ func crashed(id int32) migrationChange {
 	return func(m *migration) { m.broker(id).Live = false; delete(m.Nodes, id) }
 }
 
+// fenced is crashed after the controller has noticed it.
+func fenced(id int32) migrationChange {
+	return func(m *migration) {
+		crashed(id)(m)
+		p := &m.Partitions[0]
+		p.ISR = without(p.ISR, []int32{id})
+		p.Leader = p.ISR[0]
+	}
+}
+
 func replacedBrokers(ids ...int32) migrationChange {
 	return func(m *migration) {
 		for _, id := range ids {
@@ -74,6 +84,7 @@ func TestMigrationStepIsChecked(t *testing.T) {
 	type changes = []migrationChange
 	all, alone := replacedBrokers(1, 2, 3), withPartition(1, []int32{1}, []int32{1}, 1)
 	moving := func(m *migration) { m.Partitions[0].Moving = true }
+	hidden := func(m *migration) { m.Nodes[1].Topics = []string{"orders", "secret"} }
 	voterBehind := func(m *migration) { m.Quorum.Voters[2].InSync = false }
 	combined := func(m *migration) { m.Quorum.Voters[1].ID = 1 }
 	for _, tt := range []struct {
@@ -95,8 +106,11 @@ func TestMigrationStepIsChecked(t *testing.T) {
 		{name: "the only replica is elsewhere", changes: changes{alone}, step: 2},
 		{name: "the only replica, accepted", changes: changes{alone}, step: 1, options: stepOptions{allowUnavailable: true}},
 		{name: "a loss cannot be accepted", changes: changes{alone}, step: 1, options: stepOptions{emptyDisk: true, allowUnavailable: true}, reasons: []string{"would lose"}},
-		{name: "a step that has failed is undone", changes: changes{crashed(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1},
-		{name: "but not on an empty disk", changes: changes{crashed(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1, options: stepOptions{emptyDisk: true}, reasons: []string{"would lose"}},
+		{name: "a step that has failed is undone", changes: changes{fenced(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1},
+		{name: "but not on an empty disk", changes: changes{fenced(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1, options: stepOptions{emptyDisk: true}, reasons: []string{"would lose"}},
+		{name: "a broker that does not answer may still run", changes: changes{crashed(1), alone}, step: 1, reasons: []string{"does not answer"}},
+		{name: "a topic that this user cannot see", changes: changes{hidden}, step: 1, options: stepOptions{emptyDisk: true}, reasons: []string{"topic secret"}},
+		{name: "that topic keeps its disk", changes: changes{hidden}, step: 1},
 		{name: "a controller is behind", changes: changes{voterBehind}, step: 1, reasons: []string{"controller 13"}},
 		{name: "no active controller", changes: changes{func(m *migration) { m.Quorum.Leader = -1 }}, step: 1, reasons: []string{"quorum has no leader"}},
 		{name: "a combined node", changes: changes{combined}, step: 1, reasons: []string{"is a controller"}},
@@ -109,6 +123,7 @@ func TestMigrationStepIsChecked(t *testing.T) {
 		{name: "controllers, a registered broker is down", changes: changes{all, func(m *migration) { m.Brokers = append(m.Brokers, clusterBroker{ID: 4}) }},
 			step: controllers, reasons: []string{"broker 4 is not running"}},
 		{name: "controllers, one is behind", changes: changes{all, voterBehind}, step: controllers, reasons: []string{"controller 13"}},
+		{name: "controllers, a disk has failed", changes: changes{all, func(m *migration) { m.Nodes[2].Dirs[0].Failed = true }}, step: controllers, reasons: []string{"/data of broker 2"}},
 		{name: "controllers, a reassignment", changes: changes{all, moving}, step: controllers, reasons: []string{"reassignment"}},
 		{name: "controllers, done before", changes: changes{all, combined}, step: controllers, reasons: []string{"already"}},
 	} {
