@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // readKRaft reads the metadata log that an Apache Kafka node has left in a directory. It returns nil if the log is missing
@@ -50,6 +51,9 @@ func (s *Server) importKRaft(ctx context.Context, c *config.Config, dir string, 
 		return nil, fmt.Errorf("the metadata of Apache Kafka in %s was kept by the nodes %d, but node %d is now the only controller, and its copy may lack the newest changes. "+
 			"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, s.logs.NodeID())
 	}
+	if err := checkFeatureLevels(m.Records); err != nil {
+		return nil, err
+	}
 	if s.cluster != nil {
 		listener, ok := c.Value("inter.broker.listener.name")
 		if !ok || listener == "" {
@@ -61,6 +65,23 @@ func (s *Server) importKRaft(ctx context.Context, c *config.Config, dir string, 
 	}
 	s.logger.Info("Importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)
 	return slices.DeleteFunc(m.Records, isUnknownFeature), nil
+}
+
+// checkFeatureLevels returns an error if the records finalize a feature of this program at a level that it does not support.
+// No broker could register, and that would show only after the conversion.
+func checkFeatureLevels(records []metadata.Record) error {
+	for _, r := range records {
+		feature, ok := r.(*metadata.FeatureRecord)
+		if !ok {
+			continue
+		}
+		for _, f := range broker.SupportedFeatures() {
+			if f.Name == feature.Name && (feature.Level < f.Min || feature.Level > f.Max) {
+				return fmt.Errorf("the cluster of Apache Kafka has %s at level %d, and this program supports the levels %d to %d. Nothing is converted", f.Name, feature.Level, f.Min, f.Max)
+			}
+		}
+	}
+	return nil
 }
 
 // isUnknownFeature reports whether a record sets the level of a feature that this program does not support. No broker could
@@ -123,26 +144,54 @@ func holdsConnection(ctx context.Context, address string) bool {
 // movedStateVersion is a format version of the file quorum-state that no Apache Kafka supports.
 const movedStateVersion = "1000"
 
+// checkNotOvertaken returns an error if Apache Kafka's controllers have held an election since the store took over their log.
+// That is possible if this node was killed before lockOutApache, and the move was undone. The store then lacks all later
+// changes. read returns the log in dir.
+func checkNotOvertaken(dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
+	if state, err := readQuorumState(dir); err != nil || string(state["data_version"]) == movedStateVersion {
+		return nil // lockOutApache reports the error
+	}
+	m, err := read()
+	if err != nil || m == nil || m.Epoch <= origin.Epoch {
+		return nil // a log that cannot be read is no reason to give up the store
+	}
+	return fmt.Errorf("a controller of Apache Kafka has run in %s since the metadata was taken over: its log has reached epoch %d, and the store began at epoch %d. "+
+		"To take the metadata over again, remove %s on all controllers. To keep the store as it is, move %s away",
+		dir, m.Epoch, origin.Epoch, raftstore.DirName, kraftimport.DirName)
+}
+
+func quorumStatePath(dir string) string {
+	return filepath.Join(dir, kraftimport.DirName, "quorum-state")
+}
+
+// readQuorumState returns the fields of Apache Kafka's file quorum-state.
+func readQuorumState(dir string) (state map[string]json.RawMessage, _ error) {
+	content, err := os.ReadFile(quorumStatePath(dir))
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(content, &state); err != nil || state == nil {
+		return nil, errors.Join(fmt.Errorf("%s is not a JSON object", quorumStatePath(dir)), err)
+	}
+	return state, nil
+}
+
 // lockOutApache makes Apache Kafka refuse a controller's directory after its metadata has moved. Controllers of Apache Kafka
 // that were started again would be a second quorum, with the old metadata. Only the format version of quorum-state changes.
 func lockOutApache(dir string) error {
-	path := filepath.Join(dir, kraftimport.DirName, "quorum-state")
-	content, err := os.ReadFile(path)
+	state, err := readQuorumState(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // Apache Kafka has not run here
 	} else if err != nil {
 		return err
 	}
-	state := map[string]json.RawMessage{}
-	if err := json.Unmarshal(content, &state); err != nil || state == nil {
-		return errors.Join(fmt.Errorf("%s is not a JSON object", path), err)
-	}
 	if string(state["data_version"]) == movedStateVersion {
 		return nil
 	}
 	state["data_version"] = json.RawMessage(movedStateVersion)
-	if content, err = json.Marshal(state); err != nil {
+	content, err := json.Marshal(state)
+	if err != nil {
 		return err
 	}
-	return replaceFile(path, content, true)
+	return replaceFile(quorumStatePath(dir), content, true)
 }

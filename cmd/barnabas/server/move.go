@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/metadata/switchstore"
@@ -21,7 +22,8 @@ import (
 //
 // The operator replaces the controllers. A broker that has no active controller asks the configured addresses who is there. It
 // changes to the embedded store when a Barnabas answers whose cluster continues the log that the broker has followed. The
-// directory of the embedded store marks the change: a broker that has one never asks for Apache Kafka's controllers again.
+// removal of the file kraft-position marks the change: a broker that has an embedded store and no such file never asks for
+// Apache Kafka's controllers again.
 
 // followed says how far a broker has followed the metadata log of Apache Kafka's controllers. All of that was committed.
 type followed struct {
@@ -30,7 +32,8 @@ type followed struct {
 }
 
 // followedName is the file in the metadata directory that holds a followed value, as one line: cluster id, epoch, end offset.
-// It is written at the start, at the stop, and when the active controller is lost. It is removed after the move.
+// It is written at the start, at the stop, and when the active controller is lost. It is removed before the broker
+// serves anything from the embedded store.
 const followedName = "kraft-position"
 
 // readFollowed reads the file in dir. The boolean is false if there is no file that can be read.
@@ -51,6 +54,34 @@ func (f followed) write(dir string) error {
 		return err
 	}
 	return replaceFile(filepath.Join(dir, followedName), fmt.Appendln(nil, f.clusterID, f.Epoch, f.End), true)
+}
+
+// isBeforeMove reports whether this node is a broker that comes from Apache Kafka's controllers, and has not yet accepted the
+// metadata of ours. dir is its metadata directory.
+func isBeforeMove(b *config.Broker, dir string) bool {
+	if !b.Metadata.NoController {
+		return false
+	}
+	_, ok := readFollowed(dir)
+	return ok
+}
+
+// prepareMove is called at the start, when the data directories are locked and before a store is opened.
+//
+// It removes the embedded store of a move that was not finished. The broker has served nothing from it and has no vote. The
+// store may have the Raft log of controllers that the broker has refused, and Raft would take that for a part of the log of
+// their successors: the cluster id and the terms are the same.
+//
+// It gives a broker whose directory of Apache Kafka is converted a position at the beginning of the log. So that broker too
+// refuses controllers that have begun without the metadata, instead of setting all its partitions aside.
+func (s *Server) prepareMove(b *config.Broker, dir string) error {
+	switch id := s.logs.ClusterID(); {
+	case isBeforeMove(b, dir):
+		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
+	case b.Metadata.NoController && s.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
+		return followed{clusterID: id}.write(dir)
+	}
+	return nil
 }
 
 var errForming = errors.New("it is a Barnabas that waits for the other controllers")
@@ -85,7 +116,10 @@ func finishMove(dir string, store *raftstore.Store) error {
 	if err := seen.check(raftstore.Peer{ClusterID: store.Image().ClusterID(), InCluster: true, Origin: store.Origin()}); err != nil {
 		return fmt.Errorf("%w. To accept their metadata as it is, remove %s", err, path)
 	}
-	return os.Remove(path)
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	return log.OS{}.SyncDir(dir) // if the file came back after a power failure, prepareMove would remove the store
 }
 
 const (

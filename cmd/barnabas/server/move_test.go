@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -98,29 +97,12 @@ func (c cancelAt) Write(line []byte) (int, error) {
 // The controller has a directory of Apache Kafka 3.9.2. A broker that was down during the move refuses it if it has seen more,
 // and otherwise joins it without --import, although its own directory still has Apache Kafka's metadata.
 func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
-	const cluster = "bWVzc2VuZ2VyQmFybmFiYQ"
-	apache := os.DirFS("../../../metadata/kraftimport/testdata/3.9.2-directories")
-	old, err := kraftimport.Read(apache)
+	c, brokerConfig := apacheNodes(t)
+	controllerDir := dataDir(c)
+	old, err := readKRaft(controllerDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	socket := listenAnywhere(t)
-	socket.Close()
-	node := func(id int, settings ...string) (string, *config.Config) {
-		dir := t.TempDir()
-		err := errors.Join(os.CopyFS(filepath.Join(dir, kraftimport.DirName), apache),
-			os.WriteFile(filepath.Join(dir, "meta.properties"), fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\n", cluster, id), 0o644))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c, err := config.Load(config.Options{Overrides: append(settings, fmt.Sprint("node.id=", id), "log.dirs="+dir, "barnabas.admin.listener=",
-			"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "controller.quorum.voters=1@"+socket.Addr().String())})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return dir, c
-	}
-	controllerDir, c := node(1, "process.roles=controller", "listeners=CONTROLLER://"+socket.Addr().String())
 	controller, err := Open(t.Context(), Options{Config: c, Import: true})
 	if err != nil {
 		t.Fatal(err)
@@ -131,8 +113,8 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 		t.Errorf("quorum-state: %s, %v", state, err)
 	}
 
-	dir, c := node(2, "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
-	seen := followed{cluster, raftstore.Position{Epoch: old.Epoch, End: old.NextOffset + 1}}
+	dir, c := dataDir(brokerConfig), brokerConfig
+	seen := followed{apacheClusterID, raftstore.Position{Epoch: old.Epoch, End: old.NextOffset + 1}}
 	secret, err := pepper(dir, false)
 	if err = errors.Join(err, seen.write(dir)); err != nil {
 		t.Fatal(err)

@@ -88,7 +88,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	if b.ZooKeeper.Connect == "" {
 		metadataDir, err = MetadataDir(c)
 		moved := false // the controllers were replaced while this broker was down
-		if err == nil && !hasStore(metadataDir) {
+		if err == nil && (!hasStore(metadataDir) || isBeforeMove(b, metadataDir)) {
 			s.apache, moved, err = findApache(ctx, c, metadataDir, opts.Logger)
 		}
 		if err == nil && s.apache == nil && !moved && !opts.Import {
@@ -129,6 +129,11 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if metadataDir != "" {
+		if err := s.prepareMove(b, metadataDir); err != nil {
+			return nil, err
+		}
 	}
 	// running is nil until the broker serves. Until then, configuration changes are validated against the file.
 	var running atomic.Pointer[broker.Broker]

@@ -107,6 +107,9 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, options raf
 		}
 	}
 	if b.Metadata.NoBroker && opened.Origin() != nil {
+		if err := checkNotOvertaken(filepath.Dir(dir), *opened.Origin(), apache); err != nil {
+			return err
+		}
 		if err := lockOutApache(filepath.Dir(dir)); err != nil {
 			logger.Warn("Cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
 		}
