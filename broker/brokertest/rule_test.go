@@ -123,8 +123,12 @@ func TestRuleForATopicAppliesToRunningConsumer(t *testing.T) {
 		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if records := cl.PollFetches(t.Context()).Records(); len(records) != 1 || records[0].Topic != topic {
-			t.Fatalf("received %v", records)
+		fetches := cl.PollFetches(t.Context())
+		for fetches.NumRecords() == 0 && errors.Is(fetches.Err(), kerr.KafkaStorageError) && b.Rules()[0].Applied > 0 {
+			fetches = cl.PollFetches(t.Context()) // a rule counts a request before the client has the answer
+		}
+		if records := fetches.Records(); len(records) != 1 || records[0].Topic != topic {
+			t.Fatalf("received %v: %v", records, fetches.Err())
 		}
 	}
 	receive("orders")
