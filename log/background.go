@@ -90,16 +90,28 @@ func (m *Manager) runBackground(ctx context.Context) {
 }
 
 func (m *Manager) runProgress(ctx context.Context) {
-	ticker := time.NewTicker(m.opts.ProgressInterval)
-	defer ticker.Stop()
+	timer := time.NewTimer(m.opts.ProgressInterval)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
-			m.RunProgress()
+		case <-timer.C:
+			timer.Reset(progressPause(m.opts.ProgressInterval, m.RunProgress()))
 		}
 	}
+}
+
+// fewChangedLogs is the number of logs whose progress notes cost so little that they are written more often.
+const fewChangedLogs = 250
+
+// progressPause returns the time until the next progress notes, after a round in which the given number of logs had changed.
+// A start after a kill reads everything that was written since the last notes, which can be a gigabyte in a second.
+func progressPause(interval time.Duration, changed int) time.Duration {
+	if changed > 0 && changed <= fewChangedLogs {
+		return interval / 4
+	}
+	return interval
 }
 
 func (m *Manager) wakeBackground() {
@@ -164,13 +176,14 @@ func (m *Manager) RunUrgent() {
 	}
 }
 
-// RunProgress records how far each changed log has been written. See progressFile.
-func (m *Manager) RunProgress() {
+// RunProgress records how far each changed log has been written, and returns how many logs had changed. See progressFile.
+func (m *Manager) RunProgress() (changed int) {
 	for _, d := range m.dirs {
 		dirty := d.takeDirty()
 		if d.err() != nil || len(dirty) == 0 {
 			continue
 		}
+		changed += len(dirty)
 		var err error
 		for _, l := range dirty {
 			if l.snapshotDue() {
@@ -198,6 +211,7 @@ func (m *Manager) RunProgress() {
 			d.fail("note progress", err)
 		}
 	}
+	return changed
 }
 
 // writeOlderEpochs writes the leader epoch file if too many epochs are missing from it. Recovery needs every epoch to be

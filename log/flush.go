@@ -136,12 +136,21 @@ func (l *Log) syncSegment(s *segment, indexes bool) error {
 	return nil
 }
 
-// writebackUnit is how many bytes StartWriteback hands to the disk at a time.
-const writebackUnit = 1 << 20
+const (
+	writebackUnit = 1 << 20           // bytes that StartWriteback hands to the disk at a time
+	writebackLag  = 2 * writebackUnit // bytes before those, which it leaves in the page cache
+)
+
+// writebackFile is a [File] that takes advice about the page cache.
+type writebackFile interface {
+	StartWriteback(offset, n int64)
+	Uncache(offset, n int64)
+}
 
 // StartWriteback asks the operating system to begin writing the last n bytes of the log to the disk, in whole MiB; the
-// remainder is left for a later call. It promises nothing about durability, and does nothing on systems other than Linux.
-// It may be called from any goroutine.
+// remainder is left for a later call. It also frees the page cache of what earlier calls have had written, so that a copy of
+// old records does not push out the records that clients read. It promises nothing about durability, and does nothing on
+// systems other than Linux. It may be called from any goroutine.
 func (l *Log) StartWriteback(n int64) {
 	segments := *l.segments.Load()
 	s := segments[len(segments)-1]
@@ -155,8 +164,13 @@ func (l *Log) StartWriteback(n int64) {
 		return
 	}
 	defer o.file.release()
-	if f, ok := o.file.f.(interface{ StartWriteback(offset, n int64) }); ok {
+	if f, ok := o.file.f.(writebackFile); ok {
 		f.StartWriteback(from, to-from)
+		if end := from - writebackLag; end > 0 {
+			// The range overlaps that of earlier calls, because pages that were still being written then have stayed.
+			begin := max(0, end-(to-from)-2*writebackLag)
+			f.Uncache(begin, end-begin)
+		}
 	}
 }
 

@@ -39,3 +39,8 @@ func (OS) SyncAll(name string) error {
 func (f osFile) StartWriteback(offset, n int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), offset, n, unix.SYNC_FILE_RANGE_WRITE)
 }
+
+// Uncache makes the kernel free the pages of a range of the file that are on the disk. Other pages stay.
+func (f osFile) Uncache(offset, n int64) {
+	_ = unix.Fadvise(int(f.Fd()), offset, n, unix.FADV_DONTNEED)
+}

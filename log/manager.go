@@ -43,7 +43,7 @@ type ManagerOptions struct {
 	CheckpointInterval      time.Duration // log.flush.offset.checkpoint.interval.ms; 1 min
 	StartCheckpointInterval time.Duration // log.flush.start.offset.checkpoint.interval.ms; 1 min
 	WatermarkInterval       time.Duration // replica.high.watermark.checkpoint.interval.ms; 5 s
-	ProgressInterval        time.Duration // how often progress notes are written, see progressFile; 1 s
+	ProgressInterval        time.Duration // the longest time between progress notes, see progressFile; 1 s
 	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms; 10 min
 	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
 	MaxOpenSegments int

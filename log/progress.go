@@ -16,8 +16,8 @@ import (
 // progressName is the name of the [progressFile] in a data directory. Apache Kafka ignores this file.
 const progressName = ".barnabas-progress"
 
-// progressFile records how far each log has been written, about once a second and without syncing. Each such record is
-// called a progress note. If the broker is killed, the page cache survives, so everything written before a note is
+// progressFile records how far each log has been written, one to four times a second and without syncing. Each such
+// record is called a progress note. If the broker is killed, the page cache survives, so everything written before a note is
 // complete and the next start need not check it. If the machine reboots, the page cache is lost and the notes are
 // worthless. The file therefore begins with the kernel's boot id. If the id has changed, recovery trusts only the recovery
 // point.

@@ -1,6 +1,9 @@
 package replication
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Limits of a [pace].
 const (
@@ -73,6 +76,15 @@ func (p *pace) rested(took time.Duration) { p.owed = max(p.owed-took, -time.Mill
 func (f *fetcher) isPaced(now time.Time) bool {
 	gently := f.manager.opts.CatchUpGently
 	return f.source.CatchUp && !f.pace.chased && !now.Before(f.urgentUntil) && gently != nil && gently()
+}
+
+// rest pauses after a paced step, which began at the given time.
+func (f *fetcher) rest(ctx context.Context, began time.Time) {
+	now := f.manager.opts.Now()
+	if rest := f.pace.stepped(f.stepBytes, now.Sub(began)); rest > 0 {
+		f.pause(ctx, now.Add(rest))
+		f.pace.rested(f.manager.opts.Now().Sub(now))
+	}
 }
 
 // noteCaughtUp is called after the records of a response were appended to a partition of a catch-up fetcher. copied and

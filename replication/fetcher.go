@@ -95,15 +95,6 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// rest pauses after a paced step, which began at the given time.
-func (f *fetcher) rest(ctx context.Context, began time.Time) {
-	now := f.manager.opts.Now()
-	if rest := f.pace.stepped(f.stepBytes, now.Sub(began)); rest > 0 {
-		f.pause(ctx, now.Add(rest))
-		f.pace.rested(f.manager.opts.Now().Sub(now))
-	}
-}
-
 // next returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
 // to wait for the next change.
 func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {

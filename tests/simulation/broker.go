@@ -97,7 +97,7 @@ func (b *broker) start() {
 	b.every(5*time.Second, b.disk.root.writeJournal)
 	b.after(5*time.Second, b.logs.RunCheckpoint)
 	b.every(time.Second, b.logs.RunUrgent)
-	b.every(time.Second, b.logs.RunProgress)
+	b.every(time.Second, func() { b.logs.RunProgress() })
 	b.every(time.Second, b.logs.RunRolledFlush)
 	b.every(5*time.Second, b.logs.RunWatermarkCheckpoint)
 	b.every(20*time.Second, b.logs.RunCheckpoint)
@@ -276,9 +276,19 @@ func (b *broker) askISR() {
 	}
 	b.askingISR = true
 	b.world.logf("broker %d asks for %+v", b.id, r.Partitions)
-	command(b, 2*time.Second, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+	decide := func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, r.AlterPartition)
-	}, func(results []metadata.AlterPartitionResult, err error) {
+	}
+	// A leader repeats a request that has no answer, so the first attempt can reach the controller long after the second.
+	// Late messages alone bring that about too seldom.
+	if b.world.chance(4) {
+		b.after(b.world.between(0, 2*sessionTimeout), func() {
+			command(b, 2*time.Second, decide, func(results []metadata.AlterPartitionResult, err error) {
+				b.world.logf("a late copy of a request of broker %d is answered %+v, %v", b.id, results, err)
+			})
+		})
+	}
+	command(b, 2*time.Second, decide, func(results []metadata.AlterPartitionResult, err error) {
 		b.world.logf("broker %d is answered %+v, %v", b.id, results, err)
 		backoff := time.Duration(0)
 		if !r.Answered(results, err) {
