@@ -79,7 +79,7 @@ func main() {
 	flag.IntVar(&s.count, "n", 10, "how many faults")
 	flag.DurationVar(&s.duration, "d", 0, "for how long there are faults, instead of -n")
 	flag.IntVar(&s.transactions, "transactions", 0, "there are faults until so many transactions have ended, instead of -n")
-	flag.DurationVar(&s.calm, "calm", 2*time.Second, "the longest time between two faults")
+	flag.DurationVar(&s.calm, "calm", 2*time.Second, "the longest time between two faults; between planned steps, the exact time")
 	flag.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
 	flag.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
 	flag.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
@@ -155,13 +155,15 @@ func (s *settings) run() error {
 		if s.Controllers > 0 {
 			s.apache = cmp.Or(s.apache, string(peers.Apache44))
 			s.brokers = s.apache
-			s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/migrate-from-kraft.md advises
 		}
 	}
 	if s.move {
 		s.prepareMove()
 	}
 	s.Planned = s.replace && s.Controllers > 0 || s.maxWait > 0
+	if s.Planned && s.apache != "" && !s.move {
+		s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/migrate-from-kraft.md advises
+	}
 	s.ControllerKind = peers.Kind(cmp.Or(s.apache, string(peers.Barnabas)))
 	for kind := range strings.SplitSeq(s.brokers, ",") {
 		s.Kinds = append(s.Kinds, peers.Kind(kind))

@@ -62,7 +62,11 @@ func (r *run) cycle(n int) error {
 	if err := errors.Join(r.c.WaitForReplicas(), r.waitForProgress()); err != nil {
 		return err
 	}
-	r.pause(0, r.calm)
+	if r.Planned {
+		r.pause(r.calm, r.calm) // an operator watches the cluster before the next step
+	} else {
+		r.pause(0, r.calm)
+	}
 	f, node, err := r.choose(n)
 	if err != nil {
 		return err

@@ -13,13 +13,19 @@ type stepWait struct {
 	longest time.Duration
 }
 
-// noteWaits prints what producers have waited for during a step. A step lasts until the broker is in sync again.
+// noteWaits prints what producers have waited for during a step. A step lasts until the broker is in sync again and,
+// after a replacement, leads its partitions again.
 func (r *run) noteWaits(step string) error {
 	if !r.Planned {
 		return nil
 	}
 	if err := errors.Join(r.c.WaitForReplicas(), r.waitForProgress()); err != nil {
 		return err
+	}
+	if r.replace && r.Brokers > 1 {
+		if err := errors.Join(r.c.ReturnLeaderships(), r.waitForProgress()); err != nil {
+			return err
+		}
 	}
 	longest, report := r.c.TakeWaits(r.maxWait)
 	fmt.Print(report)

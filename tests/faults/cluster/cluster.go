@@ -267,6 +267,27 @@ func (c *Cluster) WaitForReplicas() error {
 	})
 }
 
+// ReturnLeaderships elects the preferred leaders, as the controller does by itself within minutes, and waits until they lead.
+func (c *Cluster) ReturnLeaderships() error {
+	return c.WaitFor("the preferred leaders", func(ctx context.Context) error {
+		topics, err := c.Admin.ListTopicsWithInternal(ctx)
+		if err != nil {
+			return err
+		}
+		var wanted kadm.TopicsSet
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader != p.Replicas[0] {
+				wanted.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(wanted) == 0 {
+			return nil
+		}
+		_, err = c.Admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, wanted)
+		return errors.Join(fmt.Errorf("other brokers lead %v", wanted), err)
+	})
+}
+
 // WaitForTransactions waits until no transaction is open: readers of committed records can read up to the ends.
 func (c *Cluster) WaitForTransactions() error {
 	return c.WaitFor("the end of all transactions", func(ctx context.Context) error {

@@ -15,6 +15,7 @@ import (
 
 const (
 	slowRequest   = 200 * time.Millisecond // a request that takes longer may explain a wait
+	pace          = 500 * time.Millisecond // see Cluster.Pace
 	maxWaitsShown = 6
 	maxNotesShown = 8 // of one wait
 )
@@ -44,6 +45,14 @@ type wait struct {
 type note struct {
 	at   time.Time
 	text string
+}
+
+// Pace pauses a client that would else repeat its work as fast as it can, if Options.Planned is set. Such a client uses up
+// the processors that all nodes share. The waits would then be those for a processor, whatever the brokers do.
+func (c *Cluster) Pace() {
+	if c.Planned {
+		time.Sleep(pace)
+	}
 }
 
 // Note records that a client has waited from began until now, with success.

@@ -118,6 +118,7 @@ func (l *Copies) member(number int, random *rand.Rand) {
 		}
 	})
 	for l.copying.Err() == nil && l.one(session, random.Intn(copyAborts) != 0) == nil {
+		l.input.c.Pace()
 	}
 	crash.Stop()
 	connections.Crash(session.Client())

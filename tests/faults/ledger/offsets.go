@@ -50,6 +50,7 @@ func (l *Offsets) Start() error {
 			}
 			l.mu.Unlock()
 			time.Sleep(10 * time.Millisecond)
+			l.c.Pace()
 		}
 	})
 	return nil

@@ -145,6 +145,7 @@ func (l *Transactions) produce(ctx context.Context, producer int, random *rand.R
 	for ctx.Err() == nil {
 		client, connections := l.openProducer(producer)
 		for ctx.Err() == nil {
+			l.c.Pace()
 			commit, crashes := random.Intn(abortEvery) != 0, random.Intn(crashEvery) == 0
 			if !crashes {
 				if l.one(client, connections, producer, commit) != nil {
