@@ -149,8 +149,12 @@ func (c *cluster) each(f func(*Broker) error) error {
 
 // startAll starts all brokers, each of which waits for the others.
 func (c *cluster) startAll(start func(*Broker) error) error {
-	if err := c.each(start); err != nil || len(c.brokers) == 1 {
+	if err := c.each(start); err != nil {
 		return err
+	}
+	if len(c.brokers) == 1 {
+		// Nearly every test has a producer, whose first record would wait for this.
+		return c.brokers[0].Broker().Parts().ReserveProducerIDs(context.Background())
 	}
 	// A broker starts serving as soon as it knows of its own registration. Wait until it knows the other brokers too, or a
 	// client could get an incomplete list of brokers.

@@ -40,16 +40,32 @@ func (p *producerIDs) take(ctx context.Context) (int64, error) {
 	case <-ctx.Done():
 		return -1, protocol.ErrCoordinatorLoadInProgress
 	}
-	if p.next == p.end {
-		block, err := p.Metadata.AllocateProducerIDs(ctx, p.NodeID, p.epoch())
-		if err != nil {
-			return -1, errors.Join(protocol.ErrCoordinatorLoadInProgress, err)
-		}
-		p.next, p.end = block.First, block.First+int64(block.Count)
+	if err := p.refill(ctx); err != nil {
+		return -1, errors.Join(protocol.ErrCoordinatorLoadInProgress, err)
 	}
 	id := p.next
 	p.next++
 	return id, nil
+}
+
+// refill reserves a new block if no id is left. The caller must have the turn.
+func (p *producerIDs) refill(ctx context.Context) error {
+	if p.next < p.end {
+		return nil
+	}
+	block, err := p.Metadata.AllocateProducerIDs(ctx, p.NodeID, p.epoch())
+	if err == nil {
+		p.next, p.end = block.First, block.First+int64(block.Count)
+	}
+	return err
+}
+
+// ReserveProducerIDs reserves a block of producer ids now, so that the next producer does not wait for the metadata store.
+// It does nothing if ids are left. It is safe for concurrent use.
+func (h *Handlers) ReserveProducerIDs(ctx context.Context) error {
+	h.ids.turn <- struct{}{}
+	defer func() { <-h.ids.turn }()
+	return h.ids.refill(ctx)
 }
 
 // HandleInitProducerID, key 22, v0-v5 (KIP-98, KIP-360): allocates a producer id. Needs IdempotentWrite on the cluster or

@@ -15,15 +15,15 @@ type restartVerdict struct {
 	CanRestart bool  `json:"canRestart"` // Invariant: true if and only if Reasons is empty
 	// Reasons lists the obstacles that go away by themselves, so that waiting helps.
 	Reasons []string `json:"reasons"`
-	// Meanwhile lists what does not work while the broker is down. Waiting would not help with these, so they do not block
+	// Outage lists what does not work while the broker is down. Waiting would not help with these, so they do not block
 	// the restart.
-	Meanwhile []string `json:"meanwhile"`
+	Outage []string `json:"outage"`
 }
 
 // restart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the
 // metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that.
 func (s *clusterState) restart(id int32) restartVerdict {
-	v := restartVerdict{Broker: id, Reasons: []string{}, Meanwhile: []string{}}
+	v := restartVerdict{Broker: id, Reasons: []string{}, Outage: []string{}}
 	if s.isLive(id) {
 		s.restartPartitions(&v)
 	}
@@ -60,8 +60,8 @@ func (s *clusterState) restartPartitions(v *restartVerdict) {
 		}
 	}
 	v.Reasons = behind.appendTo(v.Reasons, "too few other replicas are in sync")
-	v.Meanwhile = offline.appendTo(v.Meanwhile, "unavailable during the restart, with no other replica")
-	v.Meanwhile = unwritable.appendTo(v.Meanwhile, "not writable with acks=all during the restart, because of min.insync.replicas")
+	v.Outage = offline.appendTo(v.Outage, "unavailable during the restart, with no other replica")
+	v.Outage = unwritable.appendTo(v.Outage, "not writable with acks=all during the restart, because of min.insync.replicas")
 }
 
 // restartVoter checks the metadata quorum: a majority of the voters has to stay in sync.
@@ -87,7 +87,7 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 	case left < voters-1:
 		v.Reasons = append(v.Reasons, fmt.Sprintf("%d of the %d voters of the metadata quorum are needed, and %d others are in sync", majority, voters, left))
 	default:
-		v.Meanwhile = append(v.Meanwhile, fmt.Sprintf("metadata cannot change during the restart: the quorum has %s", count(voters, "voter")))
+		v.Outage = append(v.Outage, fmt.Sprintf("metadata cannot change during the restart: the quorum has %s", count(voters, "voter")))
 	}
 }
 
@@ -151,7 +151,7 @@ func clusterCanRestartCommand() *command {
 					verdict = "broker %d cannot be restarted now\n"
 				}
 				_, err := fmt.Fprintf(w, verdict, id)
-				for _, line := range slices.Concat(v.Reasons, v.Meanwhile) {
+				for _, line := range slices.Concat(v.Reasons, v.Outage) {
 					_, err = fmt.Fprintln(w, "  "+printable(line))
 				}
 				return err

@@ -22,11 +22,11 @@ func TestRestartVerdict(t *testing.T) {
 		return q
 	}
 	for _, tt := range []struct {
-		name      string
-		state     clusterState
-		broker    int32
-		reason    string // "" if it can be restarted
-		meanwhile string
+		name   string
+		state  clusterState
+		broker int32
+		reason string // "" if it can be restarted
+		outage string
 	}{
 		{name: "all in sync", broker: 2, state: clusterState{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []clusterPartition{{Topic: "t", Replicas: three, ISR: three, MinISR: 2}}}},
@@ -38,22 +38,22 @@ func TestRestartVerdict(t *testing.T) {
 			Partitions: []clusterPartition{{Topic: "t", Replicas: three, ISR: three, MinISR: 2}}}},
 		{name: "one that is away", broker: 3, state: clusterState{Brokers: brokers(3), Quorum: quorum(3),
 			Partitions: []clusterPartition{{Topic: "t", Replicas: three, ISR: three, MinISR: 2}}}},
-		{name: "the only replica", broker: 2, meanwhile: "unavailable during the restart", state: clusterState{Brokers: brokers(), Quorum: quorum(),
+		{name: "the only replica", broker: 2, outage: "unavailable during the restart", state: clusterState{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []clusterPartition{{Topic: "t", Replicas: []int32{2}, ISR: []int32{2}, MinISR: 1}}}},
-		{name: "min.insync.replicas of all", broker: 2, meanwhile: "not writable", state: clusterState{Brokers: brokers(), Quorum: quorum(),
+		{name: "min.insync.replicas of all", broker: 2, outage: "not writable", state: clusterState{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []clusterPartition{{Topic: "t", Replicas: three, ISR: three, MinISR: 3}}}},
 		{name: "a second replica that is behind", broker: 2, reason: "too few", state: clusterState{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []clusterPartition{{Topic: "t", Replicas: []int32{2, 3}, ISR: []int32{2}, MinISR: 2}}}},
 		{name: "a voter is behind", broker: 2, reason: "2 of the 3 voters", state: clusterState{Brokers: brokers(), Quorum: quorum(3)}},
 		{name: "the voter that is behind", broker: 3, state: clusterState{Brokers: brokers(), Quorum: quorum(3)}},
 		{name: "no leader of the metadata", broker: 3, reason: "the metadata quorum has no leader", state: clusterState{Brokers: brokers(), Quorum: &clusterQuorum{Leader: -1}}},
-		{name: "one voter", broker: 1, meanwhile: "metadata cannot change", state: clusterState{Brokers: brokers(),
+		{name: "one voter", broker: 1, outage: "metadata cannot change", state: clusterState{Brokers: brokers(),
 			Quorum: &clusterQuorum{Leader: 1, Voters: []quorumVoter{{ID: 1, InSync: true}}}}},
 		{name: "metadata in ZooKeeper", broker: 1, state: clusterState{Brokers: brokers()}},
 	} {
 		v := tt.state.restart(tt.broker)
 		if v.CanRestart != (tt.reason == "") || !strings.Contains(strings.Join(v.Reasons, "\n"), tt.reason) ||
-			(len(v.Meanwhile) > 0) != (tt.meanwhile != "") || !strings.Contains(strings.Join(v.Meanwhile, "\n"), tt.meanwhile) {
+			(len(v.Outage) > 0) != (tt.outage != "") || !strings.Contains(strings.Join(v.Outage, "\n"), tt.outage) {
 			t.Errorf("%s: %+v", tt.name, v)
 		}
 	}

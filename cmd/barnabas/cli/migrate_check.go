@@ -53,7 +53,7 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
-	if outage := m.restart(id).Meanwhile; o.allowUnavailable {
+	if outage := m.restart(id).Outage; o.allowUnavailable {
 		v.Notes = append(v.Notes, outage...)
 	} else {
 		for _, line := range outage {

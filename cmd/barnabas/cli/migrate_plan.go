@@ -131,7 +131,7 @@ func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
 func (m *migration) restartOutage(id int32) []string {
 	v := restartVerdict{Broker: id}
 	m.restartPartitions(&v)
-	return v.Meanwhile
+	return v.Outage
 }
 
 func (m *migration) plannedBroker(id int32) plannedBroker {
