@@ -24,7 +24,25 @@ type release struct {
 // had three-part numbers.
 var lastOfSeries = map[string]string{"0.8": "0.8.2", "0.9": "0.9.0", "0.10": "0.10.2", "0.11": "0.11.0"}
 
-// releaseOption separates the option "as=2.8" from the configuration. It returns nil if there is none.
+// earlierDefaults are the settings that decide answers and whose default has changed: each value was the default before
+// the given release. The newer of two changes of a setting comes first. The values are those of the class Defaults in
+// Apache Kafka's jars, or of the KIP.
+var earlierDefaults = []struct {
+	major, minor int
+	option       string
+}{
+	{4, 0, "log.message.timestamp.after.max.ms=9223372036854775807"}, // KIP-1030
+	{3, 6, "transaction.partition.verification.enable=false"},        // KIP-890
+	{2, 5, "message.max.bytes=1000012"},
+	{2, 3, "group.max.session.timeout.ms=300000"},
+	{2, 0, "offsets.retention.minutes=1440"},
+	{1, 0, "delete.topic.enable=false"},
+	{0, 11, "unclean.leader.election.enable=true"},
+	{0, 10, "group.max.session.timeout.ms=30000"},
+}
+
+// releaseOption replaces the option "as=2.8" by the defaults of that release, which the other options override. It returns
+// nil if there is no such option.
 func releaseOption(options []string) (*release, []string, error) {
 	i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "as=") })
 	if i < 0 {
@@ -36,7 +54,13 @@ func releaseOption(options []string) (*release, []string, error) {
 		return nil, nil, fmt.Errorf("as=%s: there is no such release of Apache Kafka; the releases are 0.8.0 to 4.4, such as 0.10.2, 2.8 and 4.0", name)
 	}
 	fmt.Sscanf(strings.TrimPrefix(name, "v"), "%d.%d", &r.major, &r.minor)
-	return r, slices.Delete(slices.Clone(options), i, i+1), nil
+	var defaults []string
+	for _, d := range earlierDefaults {
+		if !r.since(d.major, d.minor) {
+			defaults = append(defaults, d.option)
+		}
+	}
+	return r, slices.Concat(defaults, options[:i], options[i+1:]), nil
 }
 
 func (r *release) since(major, minor int) bool {

@@ -2,6 +2,7 @@ package brokertest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -49,7 +51,8 @@ func TestFranzGoWorksWithOlderReleases(t *testing.T) {
 			options := []kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("g"), kgo.FetchMaxWait(100 * time.Millisecond),
 				kgo.ProduceRequestTimeout(time.Minute), kgo.RequestTimeoutOverhead(time.Minute)}
 			if release == "0.9" {
-				options = append(options, kgo.MaxVersions(kversion.V0_9_0())) // the client cannot ask
+				// The client cannot ask for versions, and the release refuses its default session timeout of 45 seconds.
+				options = append(options, kgo.MaxVersions(kversion.V0_9_0()), kgo.SessionTimeout(30*time.Second))
 			}
 			for _, value := range []string{"one", "two"} {
 				cl := client(t, b, options...)
@@ -82,6 +85,36 @@ func TestOlderReleaseHasItsVersionsAfterLogin(t *testing.T) {
 	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client(t, secured, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
 	if highest, _ := kversion.FromString("2.8").LookupMaxKeyVersion(int16(kmsg.Metadata)); err != nil || metadata.Version != highest {
 		t.Errorf("after a login: %+v, %v", metadata, err)
+	}
+}
+
+func TestOlderReleaseAnswersByItsDefaults(t *testing.T) {
+	large, future := &kgo.Record{Value: make([]byte, 1_010_000)}, &kgo.Record{Timestamp: time.Now().Add(48 * time.Hour)}
+	for _, tt := range []struct {
+		options string
+		record  *kgo.Record
+		want    error
+	}{
+		{"as=2.4", large, kerr.MessageTooLarge},
+		{"as=2.5", large, nil},
+		{"message.max.bytes=2000000 as=2.4", large, nil},
+		{"as=3.9", future, nil},
+		{"as=4.0", future, kerr.InvalidTimestamp},
+	} {
+		b := brokertest.Start(t, strings.Fields(tt.options)...)
+		createTopic(t, b, "orders")
+		cl := client(t, b, kgo.ProducerBatchMaxBytes(2<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Value: tt.record.Value, Timestamp: tt.record.Timestamp}).FirstErr(); !errors.Is(err, tt.want) {
+			t.Errorf("%s: got %v, want %v", tt.options, err, tt.want)
+		}
+	}
+}
+
+func TestOlderReleaseLimitsSessionTimeouts(t *testing.T) {
+	for release, want := range map[string]time.Duration{"0.9": 30 * time.Second, "0.10.0": 5 * time.Minute, "2.2": 5 * time.Minute, "2.3": 30 * time.Minute} {
+		if got := brokertest.Start(t, "as="+release).Broker().Config().Broker().Group.MaxSessionTimeout; got != want {
+			t.Errorf("as=%s: the longest session timeout is %v, want %v", release, got, want)
+		}
 	}
 }
 

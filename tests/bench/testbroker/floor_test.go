@@ -29,7 +29,7 @@ func startFloor(b *testing.B) broker {
 			go acknowledge(conn)
 		}
 	}()
-	return broker{listener.Addr().String(), func() {}, func() { listener.Close() }}
+	return broker{listener.Addr().String(), func() {}, func() { listener.Close() }, func() {}}
 }
 
 // acknowledge answers the requests of a producer until it closes the connection.

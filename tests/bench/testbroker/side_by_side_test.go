@@ -31,11 +31,12 @@ const (
 type broker struct {
 	address     string
 	reset, stop func()
+	create      func() // creates the topic orders before its first use
 }
 
 func startOurs(b *testing.B) broker {
 	started := brokertest.Start(b)
-	return broker{started.Address(), started.Reset, started.Stop}
+	return broker{started.Address(), started.Reset, started.Stop, func() { started.CreateTopics(brokertest.Topic{Name: "orders"}) }}
 }
 
 // startFake starts kfake. It has no reset, so that is a new cluster on the same port.
@@ -49,7 +50,12 @@ func startFake(b *testing.B) broker {
 	}
 	c := start(0)
 	address := c.ListenAddrs()[0]
-	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }}
+	create := func() {
+		if err := c.CreateTopic("orders", 1, nil); err != nil {
+			b.Fatal(err)
+		}
+	}
+	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }, create}
 }
 
 // samples are the times of one step. Those of the processor are of the whole process, with the client.
@@ -199,6 +205,7 @@ func BenchmarkSideBySide(b *testing.B) {
 	var (
 		running              [sides][]broker
 		start, first, resets [sides]samples
+		firstToTopic         [sides]samples
 		heapMB               [sides]float64 // of each broker
 	)
 	for side, begin := range starts {
@@ -219,6 +226,18 @@ func BenchmarkSideBySide(b *testing.B) {
 			client.Close()
 		}
 	}
+	for round := range brokers {
+		for _, side := range turns(round) {
+			running[side][round].create()
+		}
+	}
+	for round := range brokers {
+		for _, side := range turns(round) {
+			client := connect(b, running[side][round])
+			firstToTopic[side].measure(func() { produce(b, client, one) })
+			client.Close()
+		}
+	}
 	for _, each := range slices.Concat(running[:]...) {
 		each.stop()
 	}
@@ -236,7 +255,8 @@ func BenchmarkSideBySide(b *testing.B) {
 	row(fmt.Sprintf("Start, %d brokers", brokers), &start[ours], &start[fake], "", "5 ms", start[ours].median() <= 5*time.Millisecond)
 	row("heap of each", fmt.Sprintf("%.2f MB", heapMB[ours]), fmt.Sprintf("%.2f MB", heapMB[fake]), "", "0.5 MB", heapMB[ours] <= 0.5)
 	row("Reset", &resets[ours], &resets[fake], "", "5 ms", resets[ours].median() <= 5*time.Millisecond)
-	rowsWithFloor("first acknowledged produce", first, "kfake's", first[fake].median())
+	rowsWithFloor("first acknowledged produce, which creates the topic", first, "kfake's", first[fake].median())
+	rowsWithFloor("first acknowledged produce to a topic that exists", firstToTopic, "kfake's", firstToTopic[fake].median())
 	for _, w := range ways {
 		took := w.measure(b)
 		rowsWithFloor(fmt.Sprintf("%d records of %s", records, w.name), took, "half of kfake's", took[fake].median()/2)
