@@ -223,8 +223,8 @@ kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, a
 	$(FAULTS) -controllers 3 -replace -max-wait 1s $(KRAFT_LOAD_4) $(CLUSTER_FLAGS); first=$$?; \
 	$(FAULTS) -controllers 3 -replace -max-wait 1s -apache apache-3.9.2 $(KRAFT_LOAD_3) $(CLUSTER_FLAGS) && exit $$first
 
-# The sample has no transactions, because its partitions have no leader while the one broker stops. Apache Kafka 4.4.0 can then
-# end a transaction without writing its markers; see docs/migrate-from-kraft.md.
+# The sample has no transactions, because its partitions have no leader while the one broker stops. Apache Kafka 4.4.0 then
+# ends a transaction without writing its markers; see findings/kafka/kafka-abort-without-leader.sh.
 kraft-short: ## a sample of it: one broker is replaced and replaced back, without transactions and without a limit on waits
 	$(FAULTS) -controllers 1 -brokers 1 -replace -once -rate 20 -ledgers input,records,members,shares $(CLUSTER_FLAGS)
 
