@@ -7,7 +7,10 @@ import (
 	"math/rand"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
+	"time"
 	"unsafe"
 )
 
@@ -73,7 +76,28 @@ func (d *Disk) Cut() error {
 }
 
 // Repair brings the disk of a process that has ended back after Cut.
-func (d *Disk) Repair() error { return errors.Join(run("umount", d.mount), d.attach()) }
+func (d *Disk) Repair() error {
+	if err := run("umount", d.mount); err != nil {
+		return err
+	}
+	// A mount namespace that was made while the disk was mounted has a copy of the mount. Until that namespace ends, a
+	// new mount of the image would be the file system that has failed.
+	for deadline := time.Now().Add(Patience); d.isAttached(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%s is still mounted in another namespace", d.image)
+		}
+	}
+	return d.attach()
+}
+
+// isAttached reports whether a loop device has the disk's image.
+func (d *Disk) isAttached() bool {
+	devices, _ := filepath.Glob("/sys/block/loop*/loop/backing_file") // the pattern is right
+	return slices.ContainsFunc(devices, func(device string) bool {
+		image, err := os.ReadFile(device)
+		return err == nil && strings.TrimSpace(string(image)) == d.image
+	})
+}
 
 // SyncSome syncs half of the files, as the kernel may have done before a power cut.
 func (d *Disk) SyncSome(random *rand.Rand) error {
