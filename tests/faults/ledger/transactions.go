@@ -183,7 +183,6 @@ func (l *Transactions) one(client *kgo.Client, connections *cluster.Connections,
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { connections.Crash(client) })() // kgo waits longer than ctx for what may have been written
-	number, tx := l.begin(producer)
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -200,6 +199,8 @@ func (l *Transactions) one(client *kgo.Client, connections *cluster.Connections,
 	if err := client.BeginTransaction(); err != nil {
 		return err
 	}
+	// The number is taken when the client has its epoch. Until then its predecessor can still commit, with higher numbers.
+	number, tx := l.begin(producer)
 	if err := client.ProduceSync(ctx, transactionRecords(producer, number)...).FirstErr(); err != nil {
 		return err
 	}
