@@ -148,8 +148,8 @@ type writebackFile interface {
 }
 
 // StartWriteback asks the operating system to begin writing the last n bytes of the log to the disk, in whole MiB; the
-// remainder is left for a later call. It also frees the page cache of what earlier calls have had written, so that a copy of
-// old records does not push out the records that clients read. It promises nothing about durability, and does nothing on
+// remainder is left for a later call. It also drops the ranges of earlier calls from the page cache, so that copying old
+// records does not evict the records that clients read. It promises nothing about durability, and does nothing on
 // systems other than Linux. It may be called from any goroutine.
 func (l *Log) StartWriteback(n int64) {
 	segments := *l.segments.Load()
