@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// After a kill another program can go on with the logs, as Apache Kafka does when somebody goes back to it. It leaves our own
+// After a kill another program can go on with the logs, as Apache Kafka does when an operator goes back to it. It leaves our own
 // files alone. What they say of the logs is out of date then.
 func TestOwnFilesOfBeforeAnotherProgramAreIgnored(t *testing.T) {
 	for _, tt := range []struct{ clean, broken, checkpoint bool }{{}, {clean: true}, {broken: true}, {checkpoint: true}} {

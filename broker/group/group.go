@@ -29,8 +29,8 @@ var stateNames = [...]string{"Empty", "PreparingRebalance", "CompletingRebalance
 
 func (s state) String() string { return stateNames[s] }
 
-// Durations and deadlines in the core are milliseconds. Deadlines are on the monotonic
-// clock, 0 being "none"; timestamps that are written are on the wall clock.
+// Durations and deadlines in the core are milliseconds. Deadlines use the monotonic clock, and 0 means no deadline.
+// Timestamps in records use the wall clock.
 
 // newMemberJoinTimeoutMs bounds how long a member that does not know its id yet is kept
 // waiting in a JoinGroup: it cannot heartbeat, and its connection may be gone.
@@ -175,10 +175,10 @@ type group struct {
 	consumer *consumerGroup
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
-	saved           // tracks which state is written; saved.unsaved is used only for consumer and streams groups
+	saved           // tracks which changes are in the log; classic groups do not use its field unsaved
 	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
-	armedMs int64 // when the shell will send the next tick, 0 without one. Invariant: not later than nextDeadline
+	armedMs int64 // when the group's timer fires next, 0 if none is set. Invariant: not later than nextDeadline
 
 	subscribed      []string // topics of all members, as of this generation, sorted
 	subscribedKnown bool
@@ -226,8 +226,8 @@ func (g *group) remove(id string) {
 	}
 }
 
-// unlink removes a member from all fields of the group except the slice g.members. The method compact later removes all
-// unlinked members from that slice in one pass, because one pass for each member would take quadratic time.
+// unlink removes a member from all fields of the group except g.members and g.leaderID. The method compact later updates
+// these two for all unlinked members in one pass, because one pass for each member would take quadratic time.
 func (g *group) unlink(m *member) {
 	m.removed = true
 	delete(g.byID, m.id)
@@ -415,8 +415,7 @@ func (g *group) hasPending(p partitionKey) bool {
 	return false
 }
 
-// record returns the record of the group for __consumer_offsets. It calls the function argument to get each member's
-// assignment.
+// record returns the record of the group for __consumer_offsets. It calls assignment(m) for each member m.
 func (g *group) record(assignment func(*member) []byte) groupRecord {
 	rec := groupRecord{
 		protocolType: g.protocolType, generation: g.generation,

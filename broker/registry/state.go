@@ -8,7 +8,7 @@ import (
 )
 
 // Schema is the text of a schema together with its id. Within a context, all versions with the same text share one id, even
-// across subjects.
+// across subjects. A text has several ids only if an import or another registry assigned them.
 type Schema struct {
 	Context    string // a prefix such as ":.dev:", or "" for the default context
 	ID         int
@@ -48,7 +48,7 @@ type State struct {
 	configs  map[string]config       // by subject, or by context
 	modes    map[string]mode         // by subject, or by context
 
-	// size is about how many bytes of memory all schemas, versions, levels and modes take, without the schemas in gone.
+	// size estimates the memory of all schemas, versions, configs and modes, in bytes. It excludes the schemas in State.gone.
 	size int
 	// gone holds the schemas whose last version was deleted permanently, oldest first. Consumers may still need them to
 	// decode old records, so they stay readable by id. They are dropped when together they exceed maxGone bytes, or by a
@@ -64,7 +64,7 @@ func newState() *State {
 		goneUsers: map[place]map[*Schema]bool{}}
 }
 
-// entryBytes is about how many bytes of memory a version, a schema, a level or a mode takes without its texts.
+// entryBytes is the approximate memory of one version, schema, config or mode, not counting its strings.
 const entryBytes = 1 << 10
 
 // nameBytes is the approximate memory overhead of a name in a map.

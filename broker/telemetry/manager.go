@@ -19,9 +19,9 @@ import (
 const (
 	// maxClientInstances bounds the cache of clients. The least recently seen client is evicted first.
 	maxClientInstances = 16384
-	// defaultPushInterval applies to clients that no subscription matches.
+	// defaultPushInterval applies to clients that no subscription matches. It is also the longest interval, as in Apache Kafka.
 	defaultPushInterval = 5 * time.Minute
-	// minInstanceLife is the minimum time for which a client is remembered after its last request.
+	// minInstanceLife is the shortest silence after which a client instance expires.
 	minInstanceLife = time.Minute
 	// allMetrics as a subscribed metric means every metric that a client has.
 	allMetrics = "*"
@@ -30,8 +30,10 @@ const (
 // Manager tracks client instances and their subscriptions. Without a receiver, GetTelemetrySubscriptions and PushTelemetry
 // are still served but not advertised, as on an Apache broker without a receiver.
 //
-// A client instance is removed when its connection closes, when it has been silent for three push intervals, or when the
-// cache is full and it is the least recently seen instance.
+// A client instance is removed in three cases:
+//   - The connection that created it closes, unless that connection has created another instance since.
+//   - Its next request comes after three push intervals of silence, and at least minInstanceLife. It is then created again.
+//   - The cache is full, and it is the least recently seen instance.
 type Manager struct {
 	// Constant after New.
 	maxBytes int
@@ -68,7 +70,7 @@ type clientInstance struct {
 
 // connectionState counts the pushes of one connection. Guarded by Manager.mu.
 type connectionState struct {
-	instance protocol.UUID // the client instance most recently seen on the connection
+	instance protocol.UUID // the last client instance that a request of this connection created or matched again
 	pushes   int           // number of pushes in the current interval
 	since    time.Time
 }
@@ -182,8 +184,7 @@ func (m *Manager) Subscription(id protocol.UUID, client Client) (Subscription, e
 	if now.Sub(last) >= c.interval {
 		c.lastGet = now
 	} else if c.lastError != protocol.ErrUnknownSubscriptionID && c.lastError != protocol.ErrUnsupportedCompressionType {
-		return Subscription{}, protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
-			"Request from the client [%s] arrived before the next push interval time", asked)
+		return Subscription{}, protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "client %s asked again before its interval had passed", asked)
 	}
 	c.lastError = protocol.None
 	return Subscription{ClientInstanceID: id, ID: c.subscriptionID, Metrics: c.metrics, Interval: c.interval}, nil
@@ -201,7 +202,7 @@ type Push struct {
 // Push answers PushTelemetry and hands the metrics, decompressed, to the receiver.
 func (m *Manager) Push(p Push, client Client) error {
 	if p.ClientInstanceID.IsZero() || p.ClientInstanceID == (protocol.UUID{15: 1}) {
-		return protocol.Errorf(protocol.ErrInvalidRequest, "Invalid request from the client [%s], invalid client instance id", p.ClientInstanceID)
+		return protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid client instance id", p.ClientInstanceID)
 	}
 	if err := m.accept(p, client); err != nil || len(p.Metrics) == 0 {
 		return err
@@ -229,7 +230,7 @@ func (m *Manager) accept(p Push, client Client) error {
 	c := m.instanceLocked(p.ClientInstanceID, client)
 	err := c.check(p, m.now(), m.maxBytes)
 	if err == nil && !m.connectionLocked(client.Connection).allowPush(m.now(), c.interval) {
-		err = protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "More than %d pushes of one connection within the push interval", maxConnectionPushes)
+		err = protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "the connection sent more than %d pushes in one interval", maxConnectionPushes)
 	}
 	c.terminating = p.Terminating
 	c.lastError = protocol.None
@@ -239,26 +240,22 @@ func (m *Manager) accept(p Push, client Client) error {
 
 func (c *clientInstance) check(p Push, now time.Time, maxBytes int) error {
 	if c.terminating {
-		return protocol.Errorf(protocol.ErrInvalidRequest,
-			"Client [%s] sent the previous request with state terminating to TRUE, can not acceptany requests after that", c.id)
+		return protocol.Errorf(protocol.ErrInvalidRequest, "client %s marked its previous push as its last", c.id)
 	}
 	// The first push after GetTelemetrySubscriptions may come early, because clients spread their pushes over the interval.
 	if c.lastGet.After(c.lastPush) || now.Sub(c.lastPush) >= c.interval {
 		c.lastPush = now
 	} else if !p.Terminating {
-		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
-			"Request from the client [%s] arrived before the next push interval time", c.id)
+		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "client %s pushed again before its interval had passed", c.id)
 	}
 	if p.SubscriptionID != c.subscriptionID {
-		return protocol.Errorf(protocol.ErrUnknownSubscriptionID, "Unknown client subscription id for the client [%s]", c.id)
+		return protocol.Errorf(protocol.ErrUnknownSubscriptionID, "client %s sent an unknown subscription id", c.id)
 	}
 	if p.Codec < compress.None || p.Codec > compress.Zstd {
-		return protocol.Errorf(protocol.ErrUnsupportedCompressionType,
-			"Unknown compression type [%d] is received in telemetry request from [%s]", p.Codec, c.id)
+		return protocol.Errorf(protocol.ErrUnsupportedCompressionType, "client %s sent the unknown compression type %d", c.id, p.Codec)
 	}
 	if len(p.Metrics) > maxBytes {
-		return protocol.Errorf(protocol.ErrTelemetryTooLarge,
-			"Telemetry request from [%s] is larger than the maximum allowed size [%d]", c.id, maxBytes)
+		return protocol.Errorf(protocol.ErrTelemetryTooLarge, "client %s sent more than %d bytes of metrics", c.id, maxBytes)
 	}
 	return nil
 }
@@ -324,7 +321,7 @@ func (m *Manager) instanceLocked(id protocol.UUID, client Client) *clientInstanc
 }
 
 // newInstanceLocked matches a client with the subscriptions: the client gets the metrics of
-// all that match, and the shortest of their intervals.
+// all that match, and the shortest of their intervals and defaultPushInterval.
 func (m *Manager) newInstanceLocked(id protocol.UUID, client Client) *clientInstance {
 	c := &clientInstance{id: id, client: client.shortened(), version: m.version, interval: defaultPushInterval}
 	names := make([]string, 0, len(m.subscriptions))
