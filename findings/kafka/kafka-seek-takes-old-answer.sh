@@ -9,9 +9,7 @@
 #
 # Guessed before: position() after a seek is current, as Apache Kafka's testSeekAfterDeleteRecords expects. That test failed now and then.
 #
-# Seen, against Apache Kafka 4.4.0:
-#   classic: old end 20 of 20, old start 20 of 20
-#   consumer: old end 0 of 20, old start 0 of 20
+# Seen: against Apache Kafka 4.4.0, "classic: old end 20 of 20, old start 20 of 20" and "consumer: old end 0 of 20, old start 0 of 20".
 #
 # Needs Java 17, Maven and the internet.
 set -euo pipefail
