@@ -3,6 +3,7 @@ package broker_test
 import (
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +14,8 @@ import (
 // With barnabas.shutdown.wait.ms a broker stops only when the others can do without it. If all are to stop, none waits.
 func TestStopWaitsUntilOthersAreBack(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "barnabas.shutdown.wait.ms=600000", "num.partitions=1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address(), brokers[1].Address(), brokers[2].Address()), kgo.DefaultProduceTopic("orders"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address(), brokers[1].Address(), brokers[2].Address()), kgo.DefaultProduceTopic("orders"),
+		kgo.DisableIdempotentWrite(), kgo.RecordDeliveryTimeout(time.Minute)) // an idempotent producer would retry without end
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ const (
 // awaitOthers delays this broker's shutdown while stopping would make partitions unavailable because their other replicas
 // are out of sync. Tools that replace brokers one at a time, such as Kubernetes, therefore never take two down at once,
 // even if they do not check the other brokers. It gives up after barnabas.shutdown.wait.ms, and returns immediately if all
-// other brokers are stopping too.
+// other brokers are stopping too. It does not protect against two brokers that begin to stop at the same moment.
 func (n *Node) awaitOthers(ctx context.Context) {
 	patience := n.Config().Broker().Network.ShutdownWait
 	if patience <= 0 {
@@ -28,22 +28,25 @@ func (n *Node) awaitOthers(ctx context.Context) {
 	defer cancel()
 	said, answered := false, time.Now()
 	for {
-		image := n.Image()
-		tp, needed := neededFor(image, n.NodeID, func(topic string) int {
-			return n.Config().TopicMinInsyncReplicas(image.Config(metadata.TopicResource, topic))
-		})
-		if !needed {
-			return
-		}
-		if !said {
-			said = true
-			n.Logger.Warn("delaying the shutdown: other replicas of this broker's partitions are not in sync", "partition", tp.String(), "atMost", patience.String())
-		}
+		// Send the heartbeat first, because it brings the image up to date. An older image can show a broker as in sync that
+		// has already stopped.
 		attempt, cancel := context.WithTimeout(ctx, shutdownSilence)
 		result, err := n.heartbeat(attempt, func(h *metadata.BrokerHeartbeat) { h.Leaving = true })
 		cancel()
 		if err == nil {
 			answered = time.Now()
+		}
+		image := n.Image()
+		tp, needed := neededFor(image, n.NodeID, func(topic string) int {
+			return n.Config().TopicMinInsyncReplicas(image.Config(metadata.TopicResource, topic))
+		})
+		// After a failed heartbeat the image may be old, so ask again while other brokers are alive.
+		if !needed && (err == nil || n.isLast()) {
+			return
+		}
+		if needed && !said {
+			said = true
+			n.Logger.Warn("delaying the shutdown: other replicas of this broker's partitions are not in sync", "partition", tp.String(), "atMost", patience.String())
 		}
 		// Stop waiting if the other brokers are stopping too, or if no controller has responded for a while. Without a
 		// controller, which is normal when a whole cluster is shut down, there is no way to know whether the other brokers
@@ -53,7 +56,9 @@ func (n *Node) awaitOthers(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			n.Logger.Warn("shutting down although partitions will become unavailable", "partition", tp.String())
+			if needed {
+				n.Logger.Warn("shutting down although partitions will become unavailable", "partition", tp.String())
+			}
 			return
 		case <-time.After(leaveInterval):
 		}

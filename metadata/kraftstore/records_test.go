@@ -68,6 +68,13 @@ func featureRecord(name string, level int16) []byte {
 	return append(binary.BigEndian.AppendUint16(text([]byte{1, 12, 0}, name), uint16(level)), 0)
 }
 
+// registerRecord is a RegisterBrokerRecord of version 0 for a fenced broker without endpoints, features or a rack.
+func registerRecord(id int32) []byte {
+	b := binary.BigEndian.AppendUint32([]byte{1, 0, 0}, uint32(id))
+	b = append(b, make([]byte, 16+8)...) // the incarnation and the epoch
+	return append(b, 1, 1, 0, 1, 0)
+}
+
 func clearEligibleRecord(topic string) []byte { return append(text([]byte{1, 28, 0}, topic), 0) }
 
 var (

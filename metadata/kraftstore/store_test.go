@@ -394,6 +394,24 @@ func TestBrokerStaysAliveWhenAFailureCannotBeReported(t *testing.T) {
 	}
 }
 
+// A broker that is leaving decides by its image whether the others can do without it.
+func TestImageIsCurrentAfterHeartbeatOfLeavingBroker(t *testing.T) {
+	c := newControllers()
+	s := openTest(t, c)
+	c.mu.Lock()
+	c.write(registerRecord(1))
+	c.mu.Unlock()
+	for range 20 {
+		c.mu.Lock()
+		c.write(noOpRecord)
+		last := c.end() - 1
+		c.mu.Unlock()
+		if _, err := s.Heartbeat(t.Context(), metadata.BrokerHeartbeat{ID: 1, Leaving: true}); err != nil || s.applied.Load() < last {
+			t.Fatalf("offset %d of %d is applied: %v", s.applied.Load(), last, err)
+		}
+	}
+}
+
 // A broker that was away for so long that the log has been cut gets a snapshot in the middle of its life. What is not in it is
 // gone.
 func TestBrokerBehindTheLogGetsASnapshot(t *testing.T) {
