@@ -142,8 +142,8 @@ type committed struct {
 }
 
 // group is a classic group, a consumer group (KIP-848) or a streams group (KIP-1071), or it has no members and only
-// stores offsets. The simulation checks its invariants after every event (check in simulation_test.go). In an idle
-// group all fields except id may be nil or zero.
+// stores offsets. The simulation checks its invariants after every event (check in simulation_test.go). In a group
+// without members and offsets, all fields except id may be nil or zero.
 type group struct {
 	id               string
 	state            state
@@ -175,7 +175,7 @@ type group struct {
 	consumer *consumerGroup
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
-	saved           // tracks which changes are in the log; classic groups do not use its field unsaved
+	saved           // tracks which changes are in the log. Classic groups do not use the field saved.unsaved.
 	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
 	armedMs int64 // when the group's timer fires next, 0 if none is set. Invariant: not later than nextDeadline

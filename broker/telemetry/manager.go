@@ -32,7 +32,8 @@ const (
 //
 // A client instance is removed in three cases:
 //   - The connection that created it closes, unless that connection has created another instance since.
-//   - Its next request comes after three push intervals of silence, and at least minInstanceLife. It is then created again.
+//   - It has been silent for three push intervals or for minInstanceLife, whichever is longer. This is checked at its next
+//     request, which then creates a new instance.
 //   - The cache is full, and it is the least recently seen instance.
 type Manager struct {
 	// Constant after New.
@@ -70,7 +71,7 @@ type clientInstance struct {
 
 // connectionState counts the pushes of one connection. Guarded by Manager.mu.
 type connectionState struct {
-	instance protocol.UUID // the last client instance that a request of this connection created or matched again
+	instance protocol.UUID // the last instance that this connection created, or rebuilt after a change of the subscriptions
 	pushes   int           // number of pushes in the current interval
 	since    time.Time
 }
