@@ -39,7 +39,7 @@ func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
 	}
 }
 
-// imageOfThree returns the metadata of brokers 1 to 3 with one partition. The broker away is fenced.
+// imageOfThree returns the metadata of brokers 1 to 3 with one partition. The broker with the id away is fenced; 0 means none.
 func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Image {
 	topic := protocol.NewUUID()
 	records := []metadata.Record{&metadata.TopicRecord{Name: "orders", ID: topic}, &metadata.PartitionsRecord{TopicID: topic, Partitions: []*metadata.Partition{

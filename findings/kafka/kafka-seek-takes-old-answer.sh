@@ -3,8 +3,8 @@
 # Surprise: position() after seekToEnd() can return the end that the partition had at an earlier seek.
 #
 # A seek is lazy: the next poll() sends ListOffsets, and may return before the answer is read. After a second seek of the same
-# kind, the consumer takes that old answer for the new one. It does not matter how old the answer is, or that records were
-# acknowledged in between. seekToBeginning() returns an old start in the same way. To avoid it, call position() right after each
+# kind, the consumer takes that old answer for the new one, although records were acknowledged in
+# between. seekToBeginning() returns an old start in the same way. To avoid it, call position() right after each
 # seek, or use group.protocol=consumer.
 #
 # Guessed before: position() after a seek is current, as Apache Kafka's testSeekAfterDeleteRecords expects. That test failed now and then.
