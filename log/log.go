@@ -521,6 +521,9 @@ func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below int
 	if err := p.truncateAndReloadBelow(l.logStartOffset.Load(), end, below, l.manager.nowMs()); err != nil {
 		return err
 	}
+	if err := l.closeVanishedTxns(p); err != nil {
+		return err
+	}
 	if err := l.recallBatches(p, *l.segments.Load(), p.EndOffset()); err != nil {
 		return err
 	}
