@@ -91,6 +91,8 @@ type Broker struct {
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see Behind
 	ready    atomic.Bool
+	// highestDurability is the highest log.Durability that a topic has set for itself; see stateTopics.
+	highestDurability atomic.Uint32
 
 	cancelWatch  func()
 	cancelWatch2 func()
@@ -210,7 +212,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.shares.Start(b.groups)
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{Config: transactionConfig(opts.Config.Broker()), Logger: opts.Loggers.Logger("txn", opts.Logger.Handler()),
-		Peers: b.peers, Groups: b.groups, GroupHandlers: b.groupAPIs, BrokerEpoch: b.node.Epoch, EnsureTopic: b.admin.EnsureTopic})
+		Peers: b.peers, Groups: b.groups, GroupHandlers: b.groupAPIs, BrokerEpoch: b.node.Epoch, EnsureTopic: b.admin.EnsureTopic,
+		StateDurability: func() log.Durability { return b.durabilityOf(b.Image(), txn.StateTopic) }})
 	follow := opts.Config.Broker().Replication
 	b.Replicas = replication.NewManager(replication.Options{
 		BrokerID: opts.NodeID, Logs: opts.Logs, Logger: opts.Loggers.Logger("replication", opts.Logger.Handler()),

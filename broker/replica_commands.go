@@ -10,6 +10,9 @@ import (
 // commandReplicas applies a metadata change to the replicas of this broker and their settings.
 func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
 	settingsOf := b.topicSettings(image)
+	if b.updateHighestDurability(d) { // first, so that no new durable topic is served before the state topics are durable
+		b.Replicas.Configure(settingsOf, stateTopics...)
+	}
 	if b.directed == nil {
 		b.Replicas.Apply(replication.CommandsFor(d.ReplicaCommands(b.NodeID), b.NodeID), settingsOf)
 		b.node.StartWantedMoves()
@@ -33,6 +36,12 @@ func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
 func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replication.TopicSettings {
 	return func(topic string) replication.TopicSettings {
 		values := image.Config(metadata.TopicResource, topic)
-		return replication.TopicSettings{Log: b.Config().Topic(values), MinInSyncReplicas: b.Config().TopicMinInsyncReplicas(values)}
+		logConfig := b.Config().Topic(values)
+		if durable := b.durabilityOf(image, topic); durable != logConfig.Durable {
+			raised := *logConfig // topics without overrides share one configuration
+			raised.Durable = durable
+			logConfig = &raised
+		}
+		return replication.TopicSettings{Log: logConfig, MinInSyncReplicas: b.Config().TopicMinInsyncReplicas(values)}
 	}
 }

@@ -69,6 +69,32 @@ func TestLastReplicaInSyncSyncsWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
+// Records that were acknowledged without a sync are synced as soon as the role or the settings would require it.
+func TestEarlierRecordsAreSyncedWhenTheRuleBeginsToApply(t *testing.T) {
+	auto, off := durableSettings(log.DurableAuto), durableSettings(log.DurableOff)
+	for _, tt := range []struct {
+		name   string
+		change func(*Manager)
+	}{
+		{"auto is turned on", func(m *Manager) { m.Configure(auto) }},
+		{"on is turned on", func(m *Manager) { m.Configure(durableSettings(log.DurableOn)) }},
+		{"an unclean election makes it the only replica in sync", func(m *Manager) {
+			m.Apply([]Command{command(2, 1, 1, 1, 2)}, off)
+			m.Get(testTopic.Topic, 0).log.Load().SetConfig(auto("").Log)
+			m.Apply([]Command{command(1, 1, 2, 2, 1)}, auto)
+		}},
+	} {
+		m := testManager(t, 1)
+		m.Apply([]Command{command(1, 1, 0, 0, 1)}, off)
+		p := m.Get(testTopic.Topic, 0)
+		appendTo(t, p, "a record")
+		tt.change(m)
+		if synced := p.log.Load().DurableOffset(); synced != 1 {
+			t.Errorf("%s: durable below %d", tt.name, synced)
+		}
+	}
+}
+
 // watchedConnection sees the requests of a follower.
 type watchedConnection struct {
 	LeaderConnection
@@ -81,7 +107,13 @@ func (c watchedConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*km
 }
 
 // A fetch tells the leader what the follower has, and the leader acknowledges that. So with barnabas.durable=on it must be on the disk before.
+// With auto, the same holds for a follower outside the ISR, because the fetch may let it join and replace the other replicas.
 func TestDurableFollowerNamesOnlySyncedOffsets(t *testing.T) {
+	t.Run("on", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableOn) })
+	t.Run("auto", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableAuto) })
+}
+
+func checkFollowerNamesOnlySyncedOffsets(t *testing.T, durable log.Durability) {
 	leads := testManager(t, 1)
 	leads.opts.IsEligible = func(int32, int64) bool { return false } // it stays alone in sync
 	p := mustApply(t, leads, command(1, 1, 0, 0, 1))
@@ -107,7 +139,7 @@ func TestDurableFollowerNamesOnlySyncedOffsets(t *testing.T) {
 		}}, nil
 	}})
 	defer follows.Close()
-	follows.Apply([]Command{command(1, 2, 0, 0, 1)}, durableSettings(log.DurableOn))
+	follows.Apply([]Command{command(1, 2, 0, 0, 1)}, durableSettings(durable))
 	deadline := time.After(time.Minute)
 	for sent := int64(1); sent < 30; {
 		select {

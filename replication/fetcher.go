@@ -53,6 +53,9 @@ type followed struct {
 	fenced    bool      // the leader has a newer epoch; wait for the controller's command
 	failures  int       // consecutive failures of this partition
 	notBefore time.Time // the partition is not fetched before this time
+	// lacksCommitted is true if the log ends below the high watermark of the last response. The high watermark never falls
+	// within a leader epoch, so the next fetch cannot let this replica join the ISR.
+	lacksCommitted bool
 }
 
 func newFetcher(m *Manager, source Source) *fetcher {
@@ -106,15 +109,14 @@ func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 // syncPatience is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
 const syncPatience = 500 * time.Millisecond
 
-// awaitSynced waits until the records appended to topics that sync on every replica (log.DurableOn) are on the disk. This
-// must happen before the next fetch, because its offsets tell the leader that this replica has the records, and the leader
-// then acknowledges them.
+// awaitSynced syncs the records that the next fetch may report only when they are on the disk; see durable.go. All
+// partitions are started before the first wait, so that they share one sync.
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
 	for p := range f.touched {
 		l, err := p.Log()
-		if err != nil || l.Err() != nil || !mustSyncFirst(l) {
+		if err != nil || l.Err() != nil || !p.mustSyncBeforeFetch(l) {
 			continue
 		}
 		if synced == nil {
@@ -135,11 +137,6 @@ func (f *fetcher) awaitSynced() {
 			return
 		}
 	}
-}
-
-// mustSyncFirst reports whether a log has records that must be synced before a fetch may report them to the leader.
-func mustSyncFirst(l *log.Log) bool {
-	return l.Config().Durable == log.DurableOn && l.DurableOffset() < l.LogEndOffset()
 }
 
 // failed closes the connection after an error and returns the time at which to retry.
@@ -325,7 +322,8 @@ func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
 		return s
 	}
 	// Delay the partition instead of dropping it. Even a failed log may be replaced, by a move to another directory.
-	if l.Err() != nil || mustSyncFirst(l) {
+	if l.Err() != nil || p.mustSyncBeforeFetch(l) {
+		startSync(l) // awaitSynced has not seen a partition that was delayed, or whose role has just changed
 		p.notBefore = now.Add(f.manager.opts.FetchBackoff)
 		f.delayed[p] = struct{}{}
 		s.isNotFetched = true
@@ -413,6 +411,9 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 			}
 		}
 	}
+	if f.source.CatchUp && len(misplaced) > 0 {
+		f.awaitSynced() // the sync of a large copy would hold up the in-sync replicas of the main fetcher
+	}
 	for _, p := range misplaced {
 		f.manager.fetchers.pass(f, p.Partition, p.leaderEpoch)
 	}
@@ -446,6 +447,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 			written := max(0, answer.HighWatermark-highWatermark)
 			f.noteCaughtUp(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
 		}
+		p.lacksCommitted = err == nil && p.Lag() > 0
 		now := f.manager.opts.Now()
 		if err == nil && p.compared < 0 && p.Lag() == 0 {
 			p.joinsUntil.Store(now.Add(joinPatience).UnixNano())

@@ -536,6 +536,7 @@ func (m *Manager) Configure(settingsOf func(topic string) TopicSettings, names .
 				l.SetConfig(settings.Log)
 			}
 			p.setMinInSyncReplicas(settings.MinInSyncReplicas)
+			p.syncEarlierRecords()
 		}
 	}
 }

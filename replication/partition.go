@@ -402,6 +402,8 @@ type Acknowledgement struct {
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
+	// MinDurability is used instead of the topic's barnabas.durable if it is higher. It affects only the leader.
+	MinDurability log.Durability
 	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
 	// callback may never be called.
 	GaveUp *atomic.Bool
@@ -435,29 +437,17 @@ func (p *Partition) NoteGaveUp() { p.committed.noteGaveUp() }
 func (p *Partition) WaitingWriters() int { return int(p.committed.count.Load()) }
 
 func (p *Partition) whenSynced(l *log.Log, a Acknowledgement, done func(error)) {
-	if !a.Synced && !p.syncsFirst(l) {
+	if !p.mustSyncBeforeAck(l, a) {
 		done(nil)
 		return
 	}
 	l.WaitDurable(a.Offset, done)
 }
 
-// syncsFirst reports whether records have to be on this broker's disk before they are acknowledged.
-func (p *Partition) syncsFirst(l *log.Log) bool {
-	switch c := l.Config(); c.Durable {
-	case log.DurableOn:
-		return true
-	case log.DurableAuto:
-		return len(p.role.Load().ISR) < 2 || c.FlushMessages <= 1
-	default:
-		return c.FlushMessages <= 1
-	}
-}
-
 // CanAcknowledge reports whether When would call done at once and without an error.
 func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	l, err := p.Log()
-	if err != nil || l.DurableOffset() < a.Offset && (a.Synced || p.syncsFirst(l)) {
+	if err != nil || l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a) {
 		return false
 	}
 	return !a.Replicated || l.HighWatermark() >= a.Offset && p.leadsIn(a.LeaderEpoch)
@@ -511,25 +501,13 @@ func (p *Partition) setMinInSyncReplicas(n int) {
 // setRole applies a new role, with p.mu held.
 func (p *Partition) setRole(role *Role) error {
 	before := p.role.Load()
-	defer p.syncAlone(before, role)
+	defer p.syncEarlierRecords()
 	if before == nil || before.Leader != role.Leader || before.LeaderEpoch != role.LeaderEpoch {
 		return p.beginEpoch(role)
 	}
 	p.role.Store(role)
 	p.tell(role.LeaderEpoch, role.event(p.manager.opts.Now()), 0)
 	return nil
-}
-
-// syncAlone starts a sync of the log when this broker becomes the only in-sync replica. With barnabas.durable=auto, unsynced
-// records may have been acknowledged because another replica had them too. That replica can no longer be relied on, so the
-// records must reach this broker's disk.
-func (p *Partition) syncAlone(before, now *Role) {
-	if before == nil || len(before.ISR) < 2 || len(now.ISR) != 1 || now.ISR[0] != p.brokerID {
-		return
-	}
-	if l, err := p.Log(); err == nil && l.Config().Durable == log.DurableAuto {
-		l.WaitDurable(l.LogEndOffset(), func(error) {}) // the log reports its failures
-	}
 }
 
 // event converts the role into an event for the [leader] state machine.
@@ -579,6 +557,7 @@ func (p *Partition) begin(l *log.Log) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.log.Store(l)
+	defer p.syncEarlierRecords()
 	return p.beginEpoch(p.role.Load())
 }
 

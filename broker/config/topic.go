@@ -63,7 +63,7 @@ func (c *Config) topic(overrides map[string]string) *log.Config {
 		Preallocate:               t.boolean("preallocate"),
 		FlushMessages:             t.long("flush.messages"),
 		FlushInterval:             t.millis("flush.ms"),
-		Durable:                   durabilities[t.text("barnabas.durable")],
+		Durable:                   c.TopicDurability(overrides),
 		FileDeleteDelay:           t.millis("file.delete.delay.ms"),
 		Delete:                    slices.Contains(policy, "delete"),
 		Compact:                   slices.Contains(policy, "compact"),
@@ -97,6 +97,11 @@ func (c *Config) topic(overrides map[string]string) *log.Config {
 // TopicMinInsyncReplicas returns min.insync.replicas for a topic with the given overrides.
 func (c *Config) TopicMinInsyncReplicas(overrides map[string]string) int {
 	return int(topicView{c, overrides}.long("min.insync.replicas"))
+}
+
+// TopicDurability is barnabas.durable of a topic.
+func (c *Config) TopicDurability(overrides map[string]string) log.Durability {
+	return durabilities[topicView{c, overrides}.text("barnabas.durable")]
 }
 
 // TopicDownConversion is message.downconversion.enable of a topic.

@@ -142,14 +142,16 @@ func when(p *replication.Partition, ack replication.Acknowledgement, done func(e
 }
 
 // AppendAndWait appends a batch to any partition that this broker leads. It calls done once: with nil when the batch is
-// replicated, however long that takes, or with the error.
-func AppendAndWait(p *replication.Partition, batch []byte, opts log.AppendOptions, done func(error)) {
+// replicated, however long that takes, or with the error. The batch is synced as the topic's barnabas.durable requires, or
+// as minDurability does if that is higher.
+func AppendAndWait(p *replication.Partition, batch []byte, opts log.AppendOptions, minDurability log.Durability, done func(error)) {
 	info, err := p.Append(batch, -1, opts)
 	if err != nil {
 		done(err)
 		return
 	}
-	ack := replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true, Synced: info.MustSync}
+	ack := replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true, Synced: info.MustSync,
+		MinDurability: minDurability}
 	if p.CanAcknowledge(ack) {
 		done(nil)
 		return

@@ -217,7 +217,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 	if local != nil {
 		done := make(chan error, 1)
 		internaltopic.AppendAndWait(t.Replicas.Get(TopicName, 0), batch,
-			log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce, Origin: log.OriginClient}, func(err error) { done <- err })
+			log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce, Origin: log.OriginClient}, log.DurableOff, func(err error) { done <- err })
 		select {
 		case err := <-done:
 			return err

@@ -267,7 +267,8 @@ func (h *Handlers) produceToLeader(ctx context.Context, to protocol.TopicPartiti
 			return protocol.ErrNotLeaderOrFollower
 		}
 		written := make(chan error, 1)
-		internaltopic.AppendAndWait(hosted, batch, log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce}, func(err error) { written <- err })
+		internaltopic.AppendAndWait(hosted, batch, log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce}, log.DurableOff,
+			func(err error) { written <- err })
 		select {
 		case err := <-written:
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/peers"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -23,6 +24,8 @@ type HandlerOptions struct {
 	BrokerEpoch   func() int64 // returns the epoch of this broker's registration
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
+	// StateDurability returns the value of barnabas.durable that holds for __transaction_state.
+	StateDurability func() log.Durability
 }
 
 // Handlers serves the APIs for transactions and producer ids, and runs the coordinator. It also verifies transactional

@@ -1,0 +1,55 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// This file enforces barnabas.durable. A sync is due at three points:
+//
+//  1. The leader syncs before it acknowledges records: always with "on", and with "auto" while it is alone in the ISR.
+//  2. A follower syncs before a fetch reports its records to the leader: always with "on", and with "auto" if the fetch
+//     may let it join the ISR. The ISR change that adds it can complete a reassignment, which removes all other replicas and
+//     deletes their logs. A sync after that change would race with the deletions.
+//  3. A replica starts a sync when a new role or new settings make the first rule apply to it, because its earlier records
+//     were acknowledged without a sync. A power cut during this sync can still lose them.
+
+// mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its answer.
+func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
+	c := l.Config()
+	if a.Synced || c.FlushMessages <= 1 {
+		return true
+	}
+	durable := max(c.Durable, a.MinDurability)
+	return durable == log.DurableOn || durable == log.DurableAuto && len(p.role.Load().ISR) < 2
+}
+
+// mustSyncBeforeFetch reports whether the follower's log l has unsynced records that the next fetch must not report.
+//
+// Apache Kafka's controller on ZooKeeper does not tell a follower that it has joined the ISR. With "auto", such a follower
+// goes on syncing until its next command.
+func (p *followed) mustSyncBeforeFetch(l *log.Log) bool {
+	if l.DurableOffset() >= l.LogEndOffset() {
+		return false
+	}
+	switch l.Config().Durable {
+	case log.DurableOn:
+		return true
+	case log.DurableAuto:
+		return !p.lacksCommitted && !slices.Contains(p.Role().ISR, p.brokerID)
+	}
+	return false
+}
+
+// syncEarlierRecords starts a sync if this replica is in the ISR and would have to sync new records before it acknowledges
+// them. It is called after each change of the role or the settings.
+func (p *Partition) syncEarlierRecords() {
+	l, err := p.Log()
+	if err == nil && slices.Contains(p.Role().ISR, p.brokerID) && p.mustSyncBeforeAck(l, Acknowledgement{}) {
+		startSync(l)
+	}
+}
+
+// startSync requests a sync of all records of a log, and does not wait for it. The log reports a failure itself.
+func startSync(l *log.Log) { l.WaitDurable(l.LogEndOffset(), func(error) {}) }
