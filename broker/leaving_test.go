@@ -53,3 +53,29 @@ func TestStopWaitsUntilOthersAreBack(t *testing.T) {
 	}
 	all.Wait()
 }
+
+// Both brokers have the other one in sync when they begin to stop.
+func TestOnlyOneOfTwoBrokersStopsAtTheSameMoment(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 3, "barnabas.shutdown.wait.ms=600000", "min.insync.replicas=2")
+	createMoving(t, brokers[0], 1, 2, 3)
+	brokertest.AwaitMetadata(t, brokers...)
+	stopped := make(chan *brokertest.Broker, 2)
+	for _, b := range brokers[1:] {
+		go func() {
+			b.Stop()
+			stopped <- b
+		}()
+	}
+	first := <-stopped
+	produceKB(t, brokers[0], "two replicas are in sync", 20, 1)
+	if len(stopped) > 0 {
+		t.Fatal("both have stopped")
+	}
+	first.Restart()
+	(<-stopped).Restart()
+	var all sync.WaitGroup
+	for _, b := range brokers {
+		all.Go(b.Stop)
+	}
+	all.Wait()
+}

@@ -123,8 +123,8 @@ type BrokerHeartbeat struct {
 	FailedReplicas []protocol.TopicPartition
 	// RecoveredReplicas counts the failed replicas that have returned to service since the broker started.
 	RecoveredReplicas int64
-	// Leaving means that the broker wants to stop as soon as the other brokers can do without it.
-	Leaving bool
+	// AsksToStop asks whether the cluster can do without the broker now. The broker sets WantShutDown after that.
+	AsksToStop bool
 }
 
 // BrokerHeartbeatResult is the controller's view of the broker that sent a heartbeat.
@@ -132,5 +132,8 @@ type BrokerHeartbeatResult struct {
 	IsCaughtUp     bool
 	IsFenced       bool
 	ShouldShutDown bool
-	OthersLeave    bool // all other active brokers are leaving too, so there is no point in waiting for them
+	// MayStop and WaitReason answer AsksToStop. If neither is set, the controller has not decided: it is Apache Kafka's, or
+	// ours of an earlier version, which sets MayStop only if all brokers want to stop.
+	MayStop    bool
+	WaitReason string
 }

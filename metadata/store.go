@@ -95,7 +95,7 @@ type ConfigCommands interface {
 type BrokerCommands interface {
 	// RegisterBroker registers the broker and returns its new broker epoch.
 	RegisterBroker(ctx context.Context, r BrokerRegistration) (epoch int64, err error)
-	// Heartbeat keeps the broker alive. If h.Leaving is set, the image is current when it returns, except with ZooKeeper.
+	// Heartbeat keeps the broker alive. If h.AsksToStop is set, the image is current when it returns, except with ZooKeeper.
 	Heartbeat(ctx context.Context, h BrokerHeartbeat) (BrokerHeartbeatResult, error)
 	// UnregisterBroker removes a broker's registration. Its replicas stay assigned to it.
 	UnregisterBroker(ctx context.Context, id int32) error

@@ -214,6 +214,9 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 		if h.WantShutDown {
 			return s.askShutdown(ctx)
 		}
+		if h.AsksToStop {
+			return s.askToStop(ctx)
+		}
 		return metadata.BrokerHeartbeatResult{IsCaughtUp: true}, nil
 	}
 	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {

@@ -27,6 +27,9 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 	case *kmsg.ControlledShutdownRequest:
 		return s.controlledShutdown(ctx, r)
 	case *kmsg.AlterPartitionRequest:
+		if _, ok := stopRequestField(&r.UnknownTags); ok {
+			return s.answerStopRequest(ctx, r)
+		}
 		return s.alterPartition(ctx, r)
 	case *kmsg.AllocateProducerIDsRequest:
 		resp := r.ResponseKind().(*kmsg.AllocateProducerIDsResponse)

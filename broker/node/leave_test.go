@@ -15,30 +15,6 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
-	for _, tt := range []struct {
-		name          string
-		replicas, isr []int32
-		minISR        int
-		away          int32 // a broker that is fenced although it is in the ISR
-		needed        bool
-	}{
-		{"all are in sync", []int32{1, 2, 3}, []int32{1, 2, 3}, 2, 0, false},
-		{"one of three is behind", []int32{1, 2, 3}, []int32{1, 2}, 2, 0, true},
-		{"one of three is behind, one is enough", []int32{1, 2, 3}, []int32{1, 2}, 1, 0, false},
-		{"one of three has just gone", []int32{1, 2, 3}, []int32{1, 2, 3}, 2, 3, true},
-		{"the only copy in sync", []int32{1, 2}, []int32{1}, 1, 0, true},
-		{"not in sync itself", []int32{1, 2, 3}, []int32{2, 3}, 2, 0, false},
-		{"the only replica", []int32{1}, []int32{1}, 1, 0, false},
-		{"waiting would not help", []int32{1, 2}, []int32{1, 2}, 2, 0, false},
-	} {
-		image := imageOfThree(t, tt.replicas, tt.isr, tt.away)
-		if tp, needed := neededFor(image, 1, func(string) int { return tt.minISR }); needed != tt.needed || needed && tp.Topic != "orders" {
-			t.Errorf("%s: %v, %v", tt.name, tp, needed)
-		}
-	}
-}
-
 // imageOfThree returns the metadata of brokers 1 to 3 with one partition. The broker with the id away is fenced; 0 means none.
 func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Image {
 	topic := protocol.NewUUID()
@@ -62,6 +38,7 @@ type laggingStore struct {
 	fixedStore
 	current  *metadata.Image
 	failures int // how many heartbeats fail first, as during the election of a controller
+	answer   metadata.BrokerHeartbeatResult
 }
 
 func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
@@ -69,11 +46,12 @@ func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (met
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrRequestTimedOut
 	}
 	s.image = s.current
-	return metadata.BrokerHeartbeatResult{}, nil
+	return s.answer, nil
 }
 
-// A broker that leads nothing stops without waiting for the others to learn of it. The next broker must not rely on its own image.
-func TestStopIsDecidedOnCurrentMetadata(t *testing.T) {
+// The broker follows the controller's decision. If there is none, it decides on current metadata and not on its old image,
+// because a broker that leads nothing stops without waiting for the others to learn of it.
+func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 	c, err := config.Load(config.Options{Overrides: []string{"log.dirs=" + t.TempDir(), "min.insync.replicas=2", "barnabas.shutdown.wait.ms=60000"}})
 	if err != nil {
 		t.Fatal(err)
@@ -85,24 +63,28 @@ func TestStopIsDecidedOnCurrentMetadata(t *testing.T) {
 	defer logs.Close(context.Background())
 	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
 	defer replicas.Close()
+	var undecided metadata.BrokerHeartbeatResult
 	all := []int32{1, 2, 3}
 	inSync, oneAway := imageOfThree(t, all, all, 0), imageOfThree(t, all, []int32{1, 2}, 3)
 	for _, tt := range []struct {
 		name     string
 		current  *metadata.Image
 		failures int
+		answer   metadata.BrokerHeartbeatResult
 		want     time.Duration
 	}{
-		{"all are in sync", inSync, 0, 0},
-		{"one has stopped", oneAway, 0, time.Minute},
-		{"the active controller has stopped", oneAway, 3, time.Minute},
-		{"no controller answers", inSync, 1000, controllerPatience + leaveInterval},
+		{"all are in sync", inSync, 0, undecided, 0},
+		{"one has stopped", oneAway, 0, undecided, time.Minute},
+		{"the active controller has stopped", oneAway, 3, undecided, time.Minute},
+		{"the controller allows it", oneAway, 0, metadata.BrokerHeartbeatResult{MayStop: true}, 0},
+		{"the controller refuses", inSync, 0, metadata.BrokerHeartbeatResult{WaitReason: "another broker is stopping"}, time.Minute},
+		{"no controller answers", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{fixedStore{image: inSync}, tt.current, tt.failures},
+			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{fixedStore{image: inSync}, tt.current, tt.failures, tt.answer},
 				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 			start := time.Now()
-			n.awaitOthers(t.Context())
+			n.awaitPermissionToStop(t.Context())
 			if waited := time.Since(start); waited != tt.want {
 				t.Errorf("%s: the broker waited for %v, want %v", tt.name, waited, tt.want)
 			}

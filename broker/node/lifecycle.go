@@ -254,13 +254,13 @@ func (n *Node) keepAlive(ctx context.Context) {
 }
 
 // Resign hands over this broker's leaderships before it stops. It returns when all other brokers know the new leaders, or
-// immediately if no other broker is alive. It gives up after shutdownPatience. Before the hand-over it may wait for other
-// replicas to catch up; see awaitOthers.
+// immediately if no other broker is alive. It gives up after shutdownPatience. Before the hand-over it may wait for the
+// controller's permission; see awaitPermissionToStop.
 func (n *Node) Resign(ctx context.Context) {
 	if !n.opts.Clustered || !n.opts.Ready() || !n.Config().Broker().Network.ControlledShutdownEnable {
 		return
 	}
-	n.awaitOthers(ctx)
+	n.awaitPermissionToStop(ctx)
 	ctx, cancel := context.WithTimeout(ctx, shutdownPatience)
 	defer cancel()
 	if !n.isLast() {

@@ -240,19 +240,16 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		return nil, result, err
 	}
 	b := m.Broker(h.ID)
-	s := c.sessions[h.ID]
-	if s == nil || s.epoch != b.Epoch {
-		s = &session{epoch: b.Epoch, shutdownVersion: -1}
-		c.sessions[h.ID] = s
-	}
+	s := c.sessionOf(b)
 	s.lastHeard, s.imageVersion = c.opts.Now(), h.ImageVersion
-	s.leaving = h.Leaving
-	result.OthersLeave = h.Leaving && c.othersLeave(m, b.ID)
 	recovered := s.noteFailed(h.FailedReplicas)
 	// Broker epochs imported from Apache Kafka can exceed the image version.
 	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version())
 	var records []metadata.Record
 	switch {
+	case h.AsksToStop:
+		records, result.WaitReason, _ = c.RequestStop(m, h.ID, h.Epoch) // the epoch has been checked
+		result.IsFenced, result.MayStop = b.Fenced, result.WaitReason == ""
 	case b.Fenced && h.WantShutDown:
 		if !b.InControlledShutdown {
 			records = append(records, changeBroker(b, true, true))
@@ -266,12 +263,13 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		records = append(records, c.electLeaderless(m, &active)...)
 	case b.Fenced:
 		result.IsFenced = true
-	case h.WantFence, h.WantShutDown && c.mayShutDown(m, b, s):
-		records = append(c.leaveAll(m, b.ID), changeBroker(b, true, b.InControlledShutdown || h.WantShutDown))
-		result.IsFenced, result.ShouldShutDown = true, h.WantShutDown
-	case h.WantShutDown && !b.InControlledShutdown:
+	case h.WantShutDown && !h.WantFence && leadsAny(m, b.ID):
+		// InControlledShutdown is set already if the broker has asked for the permission to stop.
 		records = append([]metadata.Record{changeBroker(b, false, true)}, c.leaveAll(m, b.ID)...)
 		s.shutdownVersion = m.Version() + 1
+	case h.WantFence, h.WantShutDown && c.othersKnowNewLeaders(m, b, s):
+		records = append(c.leaveAll(m, b.ID), changeBroker(b, true, b.InControlledShutdown || h.WantShutDown))
+		result.IsFenced, result.ShouldShutDown = true, h.WantShutDown
 	}
 	// Take at most one of these steps per heartbeat, because two of them could change the same partition. Nothing is lost:
 	// the next heartbeat reports the failures again.
@@ -287,14 +285,14 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	return records, result, nil
 }
 
-// othersLeave reports whether all active brokers except the given one set Leaving in their last heartbeat.
-func (c *Controller) othersLeave(m *metadata.Image, broker int32) bool {
-	for _, other := range m.Brokers() {
-		if s := c.sessions[other.ID]; other.ID != broker && isActive(m, other.ID) && (s == nil || !s.leaving) {
-			return false
-		}
+// sessionOf returns the session of a broker's present registration, and starts one if there is none.
+func (c *Controller) sessionOf(b *metadata.Broker) *session {
+	s := c.sessions[b.ID]
+	if s == nil || s.epoch != b.Epoch {
+		s = &session{epoch: b.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1}
+		c.sessions[b.ID] = s
 	}
-	return true
+	return s
 }
 
 func changeBroker(b *metadata.Broker, fenced, shutdown bool) metadata.Record {
@@ -308,16 +306,21 @@ func changeBroker(b *metadata.Broker, fenced, shutdown bool) metadata.Record {
 	return r
 }
 
-// mayShutDown reports whether a broker may complete its controlled shutdown: it leads no partition, and all other active
-// brokers have applied the metadata that moved its leaderships away.
-func (c *Controller) mayShutDown(m *metadata.Image, b *metadata.Broker, s *session) bool {
+// leadsAny reports whether a broker leads a partition.
+func leadsAny(m *metadata.Image, broker int32) bool {
 	for t := range m.Topics() {
 		for _, p := range t.Partitions {
-			if p.Leader == b.ID {
-				return false
+			if p.Leader == broker {
+				return true
 			}
 		}
 	}
+	return false
+}
+
+// othersKnowNewLeaders reports whether all other active brokers have applied the metadata that moved the leaderships of a
+// stopping broker away.
+func (c *Controller) othersKnowNewLeaders(m *metadata.Image, b *metadata.Broker, s *session) bool {
 	if !b.InControlledShutdown {
 		return true
 	}

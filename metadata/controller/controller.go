@@ -28,6 +28,8 @@ type Options struct {
 	LocalBroker int32
 	// MaxElectionsPerTick limits the elections in one call of BalanceLeaders or ElectUnclean; 1000.
 	MaxElectionsPerTick int
+	// Voters returns the node ids of the voters of the metadata quorum. It is nil if the store has no quorum.
+	Voters func() []int32
 
 	Now     func() time.Time
 	Rand    *rand.Rand
@@ -51,7 +53,7 @@ type session struct {
 	// controller does not know about them.
 	failed      map[protocol.TopicPartition]bool
 	isInherited bool
-	leaving     bool // the last heartbeat said that the broker wants to stop
+	wantsToStop bool // the broker has asked for the permission to stop; it never withdraws that
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.

@@ -101,7 +101,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	if beat.ErrorCode != 0 {
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrorCode(beat.ErrorCode)
 	}
-	if known := s.Image().Broker(h.ID); known == nil || known.Fenced != beat.IsFenced || h.Leaving {
+	if known := s.Image().Broker(h.ID); known == nil || known.Fenced != beat.IsFenced || h.AsksToStop {
 		err = s.catchUp(ctx) // most heartbeats change nothing, and need not wait
 	}
 	return metadata.BrokerHeartbeatResult{IsCaughtUp: beat.IsCaughtUp, IsFenced: beat.IsFenced, ShouldShutDown: beat.ShouldShutdown}, err

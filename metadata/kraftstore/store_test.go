@@ -406,7 +406,7 @@ func TestImageIsCurrentAfterHeartbeatOfLeavingBroker(t *testing.T) {
 		c.write(noOpRecord)
 		last := c.end() - 1
 		c.mu.Unlock()
-		if _, err := s.Heartbeat(t.Context(), metadata.BrokerHeartbeat{ID: 1, Leaving: true}); err != nil || s.applied.Load() < last {
+		if _, err := s.Heartbeat(t.Context(), metadata.BrokerHeartbeat{ID: 1, AsksToStop: true}); err != nil || s.applied.Load() < last {
 			t.Fatalf("offset %d of %d is applied: %v", s.applied.Load(), last, err)
 		}
 	}

@@ -69,6 +69,14 @@ func (s *Store) LocalQuorum() metadata.Quorum {
 	return q
 }
 
+// voterIDs returns the node ids of the voters.
+func (s *Store) voterIDs() (ids []int32) {
+	for _, voter := range s.LocalQuorum().Voters {
+		ids = append(ids, voter.NodeID)
+	}
+	return ids
+}
+
 // ControllerAddresses implements metadata.QuorumStore. It returns nil on a standalone node, which has no controller
 // listener.
 func (s *Store) ControllerAddresses() map[int32]string {

@@ -82,17 +82,18 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, errors.New("open metadata store: no directory given")
 	}
 	s := &Store{
-		opts:       opts,
-		machine:    newMachine(opts.Logger),
-		opened:     make(chan struct{}),
-		ready:      make(chan struct{}),
-		closing:    make(chan struct{}),
-		decided:    make(chan struct{}),
-		failed:     make(chan error, 1),
-		requests:   make(chan *request, 256),
-		controller: controller.New(opts.Controller),
-		request:    requestID{node: opts.NodeID, incarnation: rand.Uint64()},
+		opts:     opts,
+		machine:  newMachine(opts.Logger),
+		opened:   make(chan struct{}),
+		ready:    make(chan struct{}),
+		closing:  make(chan struct{}),
+		decided:  make(chan struct{}),
+		failed:   make(chan error, 1),
+		requests: make(chan *request, 256),
+		request:  requestID{node: opts.NodeID, incarnation: rand.Uint64()},
 	}
+	opts.Controller.Voters = s.voterIDs
+	s.controller = controller.New(opts.Controller)
 	s.audience = newAudience(s)
 	s.contacts = &contacts{store: s, followers: map[raft.ServerID]contact{}}
 	s.alone.Store(opts.Network == nil)

@@ -1,0 +1,87 @@
+package zkstore
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/go-zookeeper/zk"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// stopRequestTag marks an AlterPartition request without partitions as the question whether its broker may stop. In the
+// response, the same tagged field holds the reason to wait, and is empty if the broker may stop.
+//
+// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
+// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and answers without it.
+const stopRequestTag = 10_000
+
+// askToStop asks the controller on another broker whether this broker may stop. The result has no decision if the
+// controller is Apache Kafka's, or is of a version that does not know the question.
+func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, error) {
+	result := metadata.BrokerHeartbeatResult{IsCaughtUp: true}
+	if isOurs, err := s.isControllerOurs(ctx); err != nil || !isOurs {
+		return result, err
+	}
+	request := kmsg.NewPtrAlterPartitionRequest()
+	request.Version = 3
+	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
+	request.UnknownTags.Set(stopRequestTag, nil)
+	answer, err := s.ask(ctx, request)
+	if err != nil {
+		return result, err
+	}
+	response := answer.(*kmsg.AlterPartitionResponse)
+	if response.ErrorCode != 0 {
+		return result, protocol.ErrorCode(response.ErrorCode)
+	}
+	if reason, decided := stopRequestField(&response.UnknownTags); decided {
+		result.MayStop, result.WaitReason = reason == "", reason
+	}
+	return result, nil
+}
+
+// isControllerOurs reports whether the controller runs Barnabas. The error is ErrNotController while there is no controller.
+func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
+	id := s.Image().ControllerID()
+	if id == metadata.NoLeader {
+		return false, protocol.ErrNotController
+	}
+	path := brokersPath + "/" + strconv.Itoa(int(id))
+	err = s.untilConnected(ctx, func(session *session) error {
+		data, _, err := session.conn.Get(session.chroot + path)
+		if err == nil {
+			_, isOurs, err = brokerOf(path, id, data)
+		}
+		return err
+	})
+	if errors.Is(err, zk.ErrNoNode) && s.Image().Broker(id) == nil {
+		return false, nil // the controller is no broker, as during Apache Kafka's migration to KRaft
+	}
+	return isOurs, err
+}
+
+// answerStopRequest decides, as the controller, whether another broker may stop.
+func (s *Store) answerStopRequest(ctx context.Context, r *kmsg.AlterPartitionRequest) kmsg.Response {
+	resp := r.ResponseKind().(*kmsg.AlterPartitionResponse)
+	reason, err := command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
+		return c.RequestStop(m, r.BrokerID, r.BrokerEpoch)
+	})
+	resp.ErrorCode = codeOf(err)
+	resp.UnknownTags.Set(stopRequestTag, []byte(reason))
+	return resp
+}
+
+// stopRequestField returns the value of the tagged field stopRequestTag, and whether it is present.
+func stopRequestField(tags *kmsg.Tags) (value string, ok bool) {
+	tags.Each(func(tag uint32, data []byte) {
+		if tag == stopRequestTag {
+			value, ok = string(data), true
+		}
+	})
+	return value, ok
+}
