@@ -255,7 +255,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 			return nil, err
 		}
 	}
-	if err := b.security.EnsureScramUsers(ctx); err != nil {
+	seeded, err := b.security.SeedScramUsers(ctx, opts.Store)
+	if err != nil {
 		return nil, err
 	}
 	if opts.Clustered {
@@ -267,6 +268,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	// Open the audit log after Unfence, because its topic cannot be created while all brokers are fenced.
 	if err := b.openAudit(ctx, opts.Config.Broker().Audit); err != nil {
 		return nil, err
+	}
+	if seeded != nil {
+		b.Audit.Note(*seeded)
 	}
 	if opts.OnServing != nil {
 		opts.OnServing(b)

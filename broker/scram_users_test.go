@@ -1,17 +1,21 @@
 package broker_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -88,6 +92,91 @@ func TestTheFirstUsersAreTriedAgain(t *testing.T) {
 			}
 			if err == nil && b.Store().Image().ScramCredential("alice", metadata.ScramMechanism(auth.ScramSHA512)) == nil {
 				t.Error("she is not there")
+			}
+		})
+	}
+}
+
+func hasSCRAM(store metadata.Store, user string) bool {
+	return store.Image().ScramCredential(user, metadata.ScramSHA512) != nil
+}
+
+func TestDeletedFirstUserStaysDeleted(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	brokers := brokertest.StartCluster(t, 3, "barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=first]", "barnabas.audit.log.file="+path)
+	creations := func() int {
+		return len(slices.DeleteFunc(events(t, path), func(e audit.Event) bool {
+			return len(e.Changes) == 0 || e.Changes[0] != audit.Change{Resource: "User:admin", What: "create SCRAM-SHA-512 from barnabas.scram.users"}
+		}))
+	}
+	first := creations()
+	if first == 0 {
+		t.Error("the creation is not in the audit record")
+	}
+	client := kadm.NewClient(newClient(t, brokers[0]))
+	if done, err := client.AlterUserSCRAMs(t.Context(), []kadm.DeleteSCRAM{{User: "admin", Mechanism: kadm.ScramSha512}}, nil); err != nil || done.Error() != nil {
+		t.Fatal(err, done)
+	}
+	// A client cannot remove the note, neither by name nor by replacing all cluster-wide settings.
+	done, err := client.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: metadata.UsedScramSeedsKey}})
+	if err != nil || !errors.Is(done[0].Err, kerr.InvalidRequest) {
+		t.Errorf("deleting the note: %v, %+v", err, done)
+	}
+	done, err = client.AlterBrokerConfigsState(t.Context(), []kadm.AlterConfig{{Name: metadata.UsedScramSeedsKey, Value: new("v1")}})
+	if err != nil || !errors.Is(done[0].Err, kerr.InvalidRequest) {
+		t.Errorf("replacing the note: %v, %+v", err, done)
+	}
+	done, err = client.AlterBrokerConfigsState(t.Context(), []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("60000")}})
+	if err != nil || done[0].Err != nil {
+		t.Fatal(err, done)
+	}
+	brokers[2].Restart()
+	if hasSCRAM(brokers[2].Store(), "admin") || creations() != first {
+		t.Error("the restart has created the user again")
+	}
+}
+
+// earlierController is a store whose controller does not know the key that lists used seeds.
+type earlierController struct{ metadata.Store }
+
+func (s earlierController) IncrementalAlterConfigs(ctx context.Context, c metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error) {
+	if c.Alterations[0].Changes[0].Op == metadata.ConfigAppend {
+		return []metadata.ConfigResult{{Err: protocol.Errorf(protocol.ErrInvalidConfig, "its type is not LIST")}}, nil
+	}
+	return s.Store.IncrementalAlterConfigs(ctx, c)
+}
+
+func TestSeedsInExistingCluster(t *testing.T) {
+	for _, tt := range []struct {
+		name, existing, note string
+		created              bool
+	}{
+		{"new cluster", "", "", true},
+		{"administrator exists", "admin", "", true},
+		{"administrator was deleted before the note existed", "ops", "", false},
+		{"new name after a lock-out", "ops", "v1,another", true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b, err := startWith(t, log.OS{}, func(s metadata.Store) metadata.Store {
+				if tt.existing != "" {
+					s.AlterUserScramCredentials(t.Context(), nil, []metadata.ScramUpsertion{{User: tt.existing, Mechanism: metadata.ScramSHA512,
+						Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 64)}})
+				}
+				if tt.note != "" {
+					s.AlterConfigs(t.Context(), metadata.AlterConfigs{Replacements: []metadata.ConfigReplacement{{
+						Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Entries: []metadata.ConfigEntry{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
+				}
+				return earlierController{s}
+			}, "barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=first]")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := hasSCRAM(b.Store(), "admin"); got != tt.created {
+				t.Errorf("admin exists: %t", got)
+			}
+			want := cmp.Or(tt.note, "v1") + ",jZww-HGY"
+			if note := b.Store().Image().Config(metadata.BrokerResource, "")[metadata.UsedScramSeedsKey]; note != want {
+				t.Errorf("the note is %q, not %q", note, want)
 			}
 		})
 	}

@@ -60,6 +60,10 @@ type ScramCredential struct {
 	Iterations int32
 }
 
+// UsedScramSeedsKey is a key in the cluster-wide default broker configuration. It lists the entries of barnabas.scram.users
+// that have been used. Only brokers change it. It is a configuration for the same reasons as [DrainedBrokersKey].
+const UsedScramSeedsKey = "barnabas.scram.users.used"
+
 // ScramDeletion removes one credential.
 type ScramDeletion struct {
 	User      string

@@ -63,7 +63,7 @@ var allowed = map[string][]string{
 	"broker/internaltopic":       {"broker/coordinator", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/sharestate":          {"broker/coordinator", "broker/share/locks", "protocol"},
 	"broker/txn":                 {"broker/clock", "broker/coordinator", "broker/group", "broker/internaltopic", "broker/pattern", "broker/peers", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/security":            {"broker/clock", "broker/config", "acl", "auth", "metadata", "protocol"},
+	"broker/security":            {"broker/audit", "broker/clock", "broker/config", "acl", "auth", "metadata", "protocol"},
 	"broker/telemetry":           {"broker/config", "metadata", "protocol"},
 
 	"cmd":   {"broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},

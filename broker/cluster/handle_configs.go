@@ -210,7 +210,9 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *server.Request) {
 		for _, e := range asked.Configs {
 			a.Changes = append(a.Changes, metadata.ConfigChange{Name: e.Name, Op: metadata.ConfigOp(e.Op), Value: e.Value})
 		}
-		c.Alterations = append(c.Alterations, a)
+		if refused[i] = checkUsedSeeds(a); refused[i] == nil {
+			c.Alterations = append(c.Alterations, a)
+		}
 	}
 	var results []metadata.ConfigResult
 	var failed error
@@ -285,7 +287,9 @@ func (h *Handlers) HandleAlterConfigs(r *server.Request) {
 		for _, e := range asked.Configs {
 			a.Entries = append(a.Entries, metadata.ConfigEntry{Name: e.Name, Value: e.Value})
 		}
-		c.Replacements = append(c.Replacements, a)
+		if refused[i] = keepUsedSeeds(h.Image(), &a); refused[i] == nil {
+			c.Replacements = append(c.Replacements, a)
+		}
 	}
 	var results []metadata.ConfigResult
 	var failed error

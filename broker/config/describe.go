@@ -60,7 +60,7 @@ func (k *Key) shown() bool {
 // brokers.
 func (k *Key) dynamicOnly() bool {
 	switch k.Name {
-	case "barnabas.drained.brokers", "leader.replication.throttled.rate", "follower.replication.throttled.rate",
+	case "barnabas.drained.brokers", "barnabas.scram.users.used", "leader.replication.throttled.rate", "follower.replication.throttled.rate",
 		"replica.alter.log.dirs.io.max.bytes.per.second":
 		return true
 	}

@@ -21,7 +21,6 @@ const filesWatchInterval = 10 * time.Second
 // Store is what this package needs of the metadata store.
 type Store interface {
 	Image() *metadata.Image
-	AlterUserScramCredentials(context.Context, []metadata.ScramDeletion, []metadata.ScramUpsertion) ([]metadata.UserResult, error)
 	RemoveDelegationToken(ctx context.Context, id string) error
 }
 

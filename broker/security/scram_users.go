@@ -5,22 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// EnsureScramUsers creates the SCRAM users that the configuration names, before clients can connect. It does not change
-// existing credentials, so a password that was changed later is kept. Every broker of a cluster calls it; only the first
-// one has something to create.
-func (m *Manager) EnsureScramUsers(ctx context.Context) error {
+// SeedScramUsers creates the SCRAM credentials that the configuration names, before clients can connect. Each of these
+// seeds is used once in the life of the cluster, so a password that was changed stays changed, and a deleted user stays
+// deleted. Every broker of a cluster calls it. It returns the audit event for what it has created, if anything.
+//
+// A seed is noted as used after its credential exists. In the other order, a crash between the two steps would leave a new
+// cluster without a login.
+func (m *Manager) SeedScramUsers(ctx context.Context, store metadata.Store) (*audit.Event, error) {
 	c := m.config.Load()
-	wanted, err := scramUsers(c)
-	if err != nil {
-		return err
+	seeds, err := scramUsers(c)
+	if err != nil || len(seeds) == 0 {
+		return nil, err
 	}
 	if path, ok := c.Value(scramUsersFile); ok && path != "" {
 		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o077 != 0 {
@@ -29,12 +34,23 @@ func (m *Manager) EnsureScramUsers(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, scramUsersTimeout)
 	defer cancel()
-	for _, u := range wanted {
-		if err := m.ensureScramUser(ctx, u); err != nil {
-			return fmt.Errorf("make the SCRAM credential of user %q: %w", u.Name, err)
+	if err := noteUsedSeeds(ctx, store, firstSeedNote(store.Image(), seeds)); err != nil {
+		return nil, err
+	}
+	var changes []audit.Change
+	for _, u := range seeds {
+		created, err := m.useSeed(ctx, store, u)
+		if err != nil {
+			return nil, fmt.Errorf("make the SCRAM credential of user %q: %w", u.Name, err)
+		}
+		if created {
+			changes = append(changes, audit.Change{Resource: "User:" + u.Name, What: "create " + u.Hash.Mechanism() + " from barnabas.scram.users"})
 		}
 	}
-	return nil
+	if err := noteUsedSeeds(ctx, store, seedIDs(seeds)); err != nil || len(changes) == 0 {
+		return nil, err
+	}
+	return &audit.Event{Kind: audit.Administration, Outcome: audit.Succeeded, API: "AlterUserScramCredentials", Changes: changes}, nil
 }
 
 const scramUsersFile = "barnabas.scram.users.file"
@@ -69,29 +85,48 @@ func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 			return nil, err
 		}
 	}
+	if len(wanted) > maxSeeds {
+		return nil, fmt.Errorf("barnabas.scram.users and its file have %d entries, and the limit is %d; create the other users with barnabas user create", len(wanted), maxSeeds)
+	}
 	return wanted, nil
 }
 
 // scramUsersTimeout limits how long a start waits until the store has created the users.
 const scramUsersTimeout = time.Minute
 
-// ensureScramUser creates one credential unless it exists. It tries again if the store has no controller at the moment
-// or does not answer in time. Before each attempt it checks whether an earlier one has taken effect after all.
-func (m *Manager) ensureScramUser(ctx context.Context, u auth.ScramUser) error {
+// useSeed creates the credential of a seed, unless the credential exists or the seed has been used. It reports whether it
+// has sent the command.
+func (m *Manager) useSeed(ctx context.Context, store metadata.Store, u auth.ScramUser) (created bool, err error) {
 	mechanism := metadata.ScramMechanism(u.Hash)
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		if m.opts.Store.Image().ScramCredential(u.Name, mechanism) != nil {
+	err = retryCommand(ctx, func() error {
+		image := store.Image()
+		if image.ScramCredential(u.Name, mechanism) != nil {
 			return nil
 		}
-		results, err := m.opts.Store.AlterUserScramCredentials(ctx, nil, []metadata.ScramUpsertion{{User: u.Name, Mechanism: mechanism,
+		if slices.Contains(usedSeeds(image), seedID(u)) {
+			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; remove the entry, or see 'Locked out' in docs/security.md",
+				"user", u.Name, "mechanism", u.Hash.Mechanism())
+			return nil
+		}
+		created = true
+		results, err := store.AlterUserScramCredentials(ctx, nil, []metadata.ScramUpsertion{{User: u.Name, Mechanism: mechanism,
 			Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword()}})
-		if err == nil {
-			err = results[0].Err
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			m.logger.Info("created a SCRAM credential from the configuration", "user", u.Name, "mechanism", u.Hash.Mechanism())
-			return nil
-		}
+		return results[0].Err
+	})
+	if created && err == nil {
+		m.logger.Info("created a SCRAM credential from the configuration", "user", u.Name, "mechanism", u.Hash.Mechanism())
+	}
+	return created, err
+}
+
+// retryCommand calls attempt again while the store has no controller or does not answer in time. Such an attempt may have
+// taken effect, so each one first checks the image.
+func retryCommand(ctx context.Context, attempt func() error) error {
+	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+		err := attempt()
 		if !errors.Is(err, protocol.ErrNotController) && !errors.Is(err, protocol.ErrRequestTimedOut) && !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}

@@ -156,7 +156,7 @@ func (m *manifest) readTopics(ctx context.Context, a *admin, topics kadm.TopicDe
 			switch {
 			case c.Source != source:
 			// These settings refer to the brokers of this particular cluster, so they are not saved.
-			case c.Name == metadata.DrainedBrokersKey, strings.Contains(c.Name, ".replication.throttled."):
+			case c.Name == metadata.DrainedBrokersKey, c.Name == metadata.UsedScramSeedsKey, strings.Contains(c.Name, ".replication.throttled."):
 			case c.Value == nil:
 				fmt.Fprintf(a.env.stderr, "barnabas: warning: %s is not saved, because brokers do not show its value\n", printable(c.Name))
 			default:

@@ -149,7 +149,7 @@ func (w *planWriter) secureCluster(dir string, nodes []plannedNode) (err error) 
 	if err != nil {
 		return err
 	}
-	w.common += fmt.Sprintf("# The administrator's password, hashed. The user is created at start if it does not exist.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
+	w.common += fmt.Sprintf("# The first start creates the administrator, once. Keep this line secret: it is enough to log in.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
 		adminName, userIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
 	text := fmt.Sprintf(`# The administrator, for --command-config of barnabas and of Kafka's commands.
 bootstrap.servers=%s

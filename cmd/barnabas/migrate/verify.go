@@ -186,7 +186,7 @@ func ask(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 			source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
 		}
 		for _, c := range r.Configs {
-			if c.Source == source {
+			if c.Source == source && c.Key != metadata.UsedScramSeedsKey { // the first Barnabas broker adds that key
 				add(brokerKeyLine, r.Name, c.Key, shown(c.Key, c.Value))
 			}
 		}

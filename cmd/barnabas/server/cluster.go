@@ -58,11 +58,6 @@ func (s *laterStore) Image() *metadata.Image {
 	return metadata.EmptyImage()
 }
 
-// AlterUserScramCredentials implements security.Store.
-func (s *laterStore) AlterUserScramCredentials(context.Context, []metadata.ScramDeletion, []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
-	return nil, protocol.ErrNotController
-}
-
 // RemoveDelegationToken implements security.Store. It always refuses, because removing expired tokens is the broker's job.
 func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 	return protocol.ErrNotController

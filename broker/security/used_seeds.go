@@ -1,0 +1,89 @@
+package security
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// A seed is an entry of barnabas.scram.users. The cluster-wide setting [metadata.UsedScramSeedsKey] lists seedNoteFormat and
+// the ids of the seeds that have been used. The list only grows.
+
+const (
+	// seedNoteFormat is in the list before the first credential is created. So a cluster that has credentials and no list
+	// got none of them from a broker that keeps the list.
+	seedNoteFormat = "v1"
+	// maxSeeds keeps the list within the 32,767 bytes that Kafka allows for the value of a setting.
+	maxSeeds = 3000
+)
+
+// seedID identifies a seed by mechanism and user. It does not depend on the password, because clients can read the list.
+func seedID(u auth.ScramUser) string {
+	sum := sha256.Sum256([]byte(u.Hash.Mechanism() + " " + u.Name))
+	return base64.RawURLEncoding.EncodeToString(sum[:6])
+}
+
+func seedIDs(seeds []auth.ScramUser) (ids []string) {
+	for _, u := range seeds {
+		ids = append(ids, seedID(u))
+	}
+	return ids
+}
+
+func usedSeeds(image *metadata.Image) []string {
+	return config.SplitCSV(image.Config(metadata.BrokerResource, "")[metadata.UsedScramSeedsKey])
+}
+
+// firstSeedNote returns the items with which the list begins, or nil if the cluster has a list. If the cluster has users
+// that are not seeds, an administrator has worked on it before the list existed and may have deleted a seed's user. All
+// seeds then count as used.
+func firstSeedNote(image *metadata.Image, seeds []auth.ScramUser) []string {
+	if len(usedSeeds(image)) > 0 {
+		return nil
+	}
+	for c := range image.ScramCredentials() {
+		if !slices.ContainsFunc(seeds, func(u auth.ScramUser) bool { return u.Name == c.User }) {
+			return append([]string{seedNoteFormat}, seedIDs(seeds)...)
+		}
+	}
+	return []string{seedNoteFormat}
+}
+
+// noteUsedSeeds adds items to the list. It sends no command if the list has them all.
+func noteUsedSeeds(ctx context.Context, store metadata.Store, items []string) error {
+	alter := func(op metadata.ConfigOp, list []string) error {
+		results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+			Changes:  []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Op: op, Value: new(strings.Join(list, ","))}},
+		}}})
+		if err != nil {
+			return err
+		}
+		return results[0].Err
+	}
+	err := retryCommand(ctx, func() error {
+		used := usedSeeds(store.Image())
+		missing := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(used, item) })
+		if len(missing) == 0 {
+			return nil
+		}
+		err := alter(metadata.ConfigAppend, missing)
+		if errors.Is(err, protocol.ErrInvalidConfig) { // a controller of an earlier release does not know that the key is a list
+			return alter(metadata.ConfigSet, append(used, missing...))
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("note the used entries of barnabas.scram.users in the cluster-wide setting %s: %w", metadata.UsedScramSeedsKey, err)
+	}
+	return nil
+}
