@@ -47,6 +47,9 @@ type Options struct {
 	// Groups maps each principal to the groups that it belongs to. An ACL for Group:name applies to every member of that
 	// group. Apache Kafka has no such feature.
 	Groups map[auth.Principal][]auth.Principal
+	// ProtectedTopics are the topics whose content the broker trusts. A change of one needs an ACL with its literal name.
+	// ACLs for * or for a prefix, and AllowEveryoneIfNoACLFound, are not enough. Apache Kafka has no such topics.
+	ProtectedTopics []string
 }
 
 // StandardAuthorizer decides from ACLs as Apache's org.apache.kafka.metadata.authorizer.
@@ -89,7 +92,11 @@ func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.
 		return Decision{Allowed: true, Reason: SuperUser}
 	}
 	q := a.question(who, host, op)
-	return a.finish(s.decide(&q, resource))
+	d := a.finish(s.decide(&q, resource))
+	if !d.Refused() && a.needsNamingACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
+		return a.finish(Decision{Reason: ProtectedTopic, Covered: d.Covered})
+	}
+	return d
 }
 
 // question converts the arguments of an authorization check to the form that the index needs.

@@ -24,6 +24,8 @@ const (
 	SuperUser
 	// NoAuthorizer: none is configured, and everything is allowed.
 	NoAuthorizer
+	// ProtectedTopic: the topic is one of Options.ProtectedTopics, and no ACL with its name allows the change.
+	ProtectedTopic
 )
 
 // Decision is the result of one authorization check. Its zero value refuses.
@@ -52,6 +54,8 @@ func (d Decision) Rule() string {
 		return "SuperUser"
 	case NoAuthorizer:
 		return "NoAuthorizer"
+	case ProtectedTopic:
+		return "ProtectedTopic"
 	default:
 		return "DefaultDeny"
 	}
@@ -70,6 +74,8 @@ func (d Decision) Why() string {
 		return "the principal is in super.users"
 	case d.Reason == NoAuthorizer:
 		return "no authorizer is configured"
+	case d.Reason == ProtectedTopic:
+		return "the broker keeps its own data in this topic, so a change needs an ACL with the topic's name"
 	case d.Covered:
 		return "ACLs cover the resource, but none allows this principal this operation from this host"
 	default:

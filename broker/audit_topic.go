@@ -31,7 +31,7 @@ func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 		if err := b.ensureAuditTopic(ctx, c.Topic); err != nil {
 			return fmt.Errorf("barnabas.audit.topic: %w", err)
 		}
-		b.auditTopic = newAuditTopic(b.Context, c.Topic, b.peers)
+		b.auditTopic = newAuditTopic(b.Context, c.Topic, b.peers, b.admin.EnsureTopic)
 		sinks = append(sinks, b.auditTopic)
 	}
 	b.Audit = audit.New(audit.Options{Sinks: sinks, FailClosed: c.FailClosed, Node: b.NodeID, Logger: b.Logger})
@@ -54,12 +54,15 @@ func (b *Broker) ensureAuditTopic(ctx context.Context, name string) error {
 }
 
 // auditTopic is an audit sink that appends each line of the audit log to a topic. It uses a partition that this broker
-// leads, if there is one. Otherwise it sends the lines to the leader of the first partition that has a leader.
+// leads, if there is one. Otherwise it sends the lines to the leader of the first partition that has a leader. If
+// the topic has been deleted, it creates it again: with barnabas.audit.fail.closed no client could log in to do that.
 type auditTopic struct {
 	*request.Context
-	topic   string
-	sender  *peers.Sender[auditLine]
-	waiting atomic.Int64 // bytes of the lines that are on their way to other brokers
+	ensure   func(ctx context.Context, topic string) error // creates the topic if it does not exist
+	creating atomic.Bool                                   // a retry is calling ensure; the other retries do not wait for it
+	topic    string
+	sender   *peers.Sender[auditLine]
+	waiting  atomic.Int64 // bytes of the lines that are on their way to other brokers
 }
 
 // auditLine is one line on its way to another broker.
@@ -77,8 +80,8 @@ const (
 	auditMaxWaiting = 8 << 20 // bytes of waiting lines; further lines are dropped
 )
 
-func newAuditTopic(c *request.Context, topic string, p *peers.Peers) *auditTopic {
-	s := &auditTopic{Context: c, topic: topic}
+func newAuditTopic(c *request.Context, topic string, p *peers.Peers, ensure func(context.Context, string) error) *auditTopic {
+	s := &auditTopic{Context: c, topic: topic, ensure: ensure}
 	s.sender = peers.NewSender(p, peers.SenderOptions[auditLine]{Request: s.request, Answer: s.answered,
 		Together: func(taken []auditLine, next *auditLine) bool {
 			return taken[0].partition == next.partition && !taken[0].isAlone && !next.isAlone
@@ -111,7 +114,7 @@ func (s *auditTopic) Write(line []byte, done func(error)) {
 func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
 	topic := s.Image().Topic(s.topic)
 	if topic == nil {
-		return true, fmt.Errorf("there is no topic %s", s.topic)
+		return true, fmt.Errorf("topic %s: %w", s.topic, protocol.ErrUnknownTopicOrPartition)
 	}
 	for n, p := range topic.Partitions {
 		if p.Leader != s.NodeID {
@@ -206,7 +209,13 @@ func (s *auditTopic) failed(l auditLine, err error) {
 		l.done(err)
 		return
 	}
-	time.AfterFunc(auditRetryPause, func() { s.send(l) })
+	time.AfterFunc(auditRetryPause, func() {
+		if s.Done.Err() == nil && s.creating.CompareAndSwap(false, true) {
+			s.ensure(s.Done, s.topic) // it logs a failure, and the next retry calls it again
+			s.creating.Store(false)
+		}
+		s.send(l)
+	})
 }
 
 // Close does nothing: the topic stays open, and [auditTopic.finish] has already stopped the sender.

@@ -47,7 +47,7 @@ func (h *Handlers) HandleCreateTopics(r *server.Request) {
 			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
 		case names[t.Topic] > 1:
 			c.Topics = append(c.Topics, newTopicOf(t)) // the store returns one error for all duplicates
-		case !onCluster && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
+		case (!onCluster || h.IsProtected(t.Topic)) && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
 			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
 		default:
 			n := newTopicOf(t)
@@ -141,6 +141,7 @@ func (h *Handlers) HandleDeleteTopics(r *server.Request) {
 	}
 	image := h.Image()
 	all := !h.Decide(r, acl.Delete, acl.Cluster()).Refused()
+	needsACL := func(topic string) bool { return !all || h.IsProtected(topic) }
 	add := func(name *string, id protocol.UUID, err error) {
 		out := kmsg.NewDeleteTopicsResponseTopic()
 		out.Topic, out.TopicID, out.ErrorCode = name, id, request.ErrorCode(err)
@@ -183,7 +184,7 @@ func (h *Handlers) HandleDeleteTopics(r *server.Request) {
 				add(nil, t.TopicID, protocol.ErrUnknownTopicID)
 			case !all && !h.Authorize(r, acl.Describe, acl.Topic(topic.Name)):
 				add(nil, t.TopicID, protocol.ErrTopicAuthorizationFailed)
-			case !all && !h.Authorize(r, acl.Delete, acl.Topic(topic.Name)):
+			case needsACL(topic.Name) && !h.Authorize(r, acl.Delete, acl.Topic(topic.Name)):
 				add(&topic.Name, t.TopicID, protocol.ErrTopicAuthorizationFailed)
 			default:
 				if err := request.Mutate(r, request.StrictDeleteTopics, len(topic.Partitions)); err != nil {
@@ -199,13 +200,13 @@ func (h *Handlers) HandleDeleteTopics(r *server.Request) {
 				add(t.Topic, t.TopicID, protocol.ErrTopicAuthorizationFailed)
 			case name == "":
 				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
-			case image.Topic(name) == nil && !all && !h.Decide(r, acl.Delete, acl.Topic(name)).Allowed:
+			case image.Topic(name) == nil && needsACL(name) && !h.Decide(r, acl.Delete, acl.Topic(name)).Allowed:
 				// The topic does not exist, and the client would not be allowed to delete it. Do not pass it to the store:
 				// if another client has just created the topic, the store would delete it without authorization.
 				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
 			case image.Topic(name) == nil:
 				refs = append(refs, metadata.TopicRef{Name: name})
-			case !all && !h.Authorize(r, acl.Delete, acl.Topic(name)):
+			case needsACL(name) && !h.Authorize(r, acl.Delete, acl.Topic(name)):
 				add(t.Topic, protocol.UUID{}, protocol.ErrTopicAuthorizationFailed)
 			default:
 				if err := request.Mutate(r, request.StrictDeleteTopics, len(image.Topic(name).Partitions)); err != nil {

@@ -71,11 +71,12 @@ type Audit struct {
 
 // Authorization has the settings of the authorizer. It is read at start.
 type Authorization struct {
-	ClassName                 string `key:"authorizer.class.name"` // empty: there is no authorizer, and every client may do everything
-	SuperUsers                string `key:"super.users"`
-	AllowEveryoneIfNoACLFound bool   `key:"allow.everyone.if.no.acl.found"`
-	DryRun                    bool   `key:"barnabas.acl.dry.run"`
-	PrincipalGroups           string `key:"barnabas.acl.principal.groups"`
+	ClassName                 string   `key:"authorizer.class.name"` // empty: there is no authorizer, and every client may do everything
+	SuperUsers                string   `key:"super.users"`
+	AllowEveryoneIfNoACLFound bool     `key:"allow.everyone.if.no.acl.found"`
+	DryRun                    bool     `key:"barnabas.acl.dry.run"`
+	PrincipalGroups           string   `key:"barnabas.acl.principal.groups"`
+	ProtectedTopics           []string // see the function ProtectedTopics
 }
 
 // Network has the settings for accepting, reading and limiting connections.

@@ -23,6 +23,7 @@ func (c *Config) view(before *Broker) *Broker {
 	b.Console = c.httpListener(consoleListenerKey, ConsoleListener, func(string, string, ...any) {})
 	b.Metrics = c.httpListener(metricsListenerKey, MetricsListener, func(string, string, ...any) {})
 	b.SubjectTopics = c.subjectTopics(func(string, string, ...any) {})
+	b.Authorization.ProtectedTopics = ProtectedTopics(func(key string) string { v, _ := c.Value(key); return v })
 	if b.MetadataLogDir == "" && len(b.LogDirs) > 0 {
 		b.MetadataLogDir = b.LogDirs[0]
 	}

@@ -158,7 +158,7 @@ func (v *visit) decide(p *explainPage) error {
 	if err != nil {
 		return err
 	}
-	var options acl.Options
+	options := acl.Options{ProtectedTopics: v.who.Context.Config().Broker().Authorization.ProtectedTopics}
 	if own := v.who.Context.ACLs; own != nil && v.who.Sees(acl.Alter, acl.Cluster()) {
 		options = own.Options()
 	} else {

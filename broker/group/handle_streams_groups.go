@@ -70,7 +70,7 @@ func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroup
 	spent, unmade := map[string]int{}, 0
 	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
 	for _, t := range missing {
-		if !onCluster && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {
+		if (!onCluster || h.IsProtected(t.Name)) && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {
 			faults = append(faults, "Unauthorized to CREATE on topic "+t.Name+".")
 			continue
 		}

@@ -72,6 +72,10 @@ func (c *Context) decide(r *server.Request, op acl.Operation, resource acl.Resou
 	return ClientOf(r).decisions.Authorize(c.ACLs, r.Session.Principal, r.Session.Host, op, resource)
 }
 
+// IsProtected reports whether a change of the topic needs an ACL with its name; see acl.Options.ProtectedTopics. Create or
+// Delete on the cluster does not stand in for that ACL.
+func (c *Context) IsProtected(topic string) bool { return c.ACLs != nil && c.ACLs.Protects(topic) }
+
 // IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
 // has the ClusterAction permission that it requires. It grants nothing and logs nothing. It is safe for concurrent use.
 func (c *Context) IsBetweenNodes(s *server.Session, key int16) bool {

@@ -38,6 +38,8 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.
 		return nil, fmt.Errorf("the name of a dead letter queue has to begin with %q (errors.deadletterqueue.topic.name.prefix)", c.DeadLetterPrefix)
 	case strings.HasPrefix(name, "__"):
 		return nil, errors.New("the name of a dead letter queue must not begin with __")
+	case h.IsProtected(name):
+		return nil, errors.New("the broker keeps its own data in this topic")
 	}
 	image := h.Image()
 	if image.Topic(name) == nil {

@@ -126,7 +126,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	if len(m.Brokers) == 0 {
 		return s, &failure{what: "the cluster's metadata lists no brokers"}
 	}
-	keys := []string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}
+	keys := append([]string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}, config.ProtectedTopicKeys...)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, number(m.Brokers[0].NodeID), keys
@@ -142,6 +142,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 			}
 		}
 	}
+	s.options.ProtectedTopics = config.ProtectedTopics(func(key string) string { return values[key] })
 	if s.options.SuperUsers, err = acl.ParseSuperUsers(values["super.users"]); err != nil {
 		return s, &failure{what: "cannot read super.users", why: err.Error()}
 	}

@@ -1,0 +1,26 @@
+package acl
+
+import "slices"
+
+// changesTopic is the set of operations that change a topic or its records, as a bit field.
+const changesTopic = 1<<Write | 1<<Create | 1<<Delete | 1<<Alter | 1<<AlterConfigs
+
+// Protects reports whether a topic is one of [Options.ProtectedTopics].
+func (a *StandardAuthorizer) Protects(topic string) bool {
+	return slices.Contains(a.opts.ProtectedTopics, topic)
+}
+
+// needsNamingACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
+// topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
+// broker, and brokers write these topics through each other.
+func (a *StandardAuthorizer) needsNamingACL(s *Snapshot, q Action) bool {
+	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
+		return false
+	}
+	if q.Operation == Write && !a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()).Refused() {
+		return false
+	}
+	return !slices.ContainsFunc(s.Covering(q.Resource), func(b *Binding) bool {
+		return b.Permission == Allow && b.PatternType == Literal && b.ResourceName == q.Resource.Name && a.whyNot(b, &q) == ""
+	})
+}
