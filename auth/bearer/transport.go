@@ -36,8 +36,8 @@ func Transport(login map[string]string) (http.RoundTripper, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER: %w", err)
 	}
-	if len(store.Trusted) == 0 {
-		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER contains no trusted certificate")
+	if err := store.CheckTrust(); err != nil {
+		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER: %w", err)
 	}
 	pool := x509.NewCertPool()
 	for _, t := range store.Trusted {

@@ -111,10 +111,10 @@ func (o *Options) readTruststore() (*Store, error) {
 	return trusting(o.readStore("ssl.truststore", o.TruststoreType, o.TruststoreLocation, Passwords{Store: o.TruststorePassword}))
 }
 
-// trusting returns an error for a store without trusted certificates.
+// trusting returns an error for a store that cannot serve as a trust store.
 func trusting(s *Store, err error) (*Store, error) {
-	if err == nil && len(s.Trusted) == 0 {
-		err = noTrusted(s)
+	if err == nil {
+		err = s.CheckTrust()
 	}
 	return s, err
 }

@@ -19,8 +19,9 @@ var pemBlock = sync.OnceValue(func() *regexp.Regexp {
 
 // pemContent is what PEM text holds.
 type pemContent struct {
-	keys  [][]byte // PKCS#8, decrypted
-	certs []pemCert
+	keys              [][]byte // PKCS#8, decrypted
+	certs             []pemCert
+	hasRevocationList bool
 }
 
 // pemCert is a certificate, or the reason why it cannot be read.
@@ -55,6 +56,8 @@ func parsePEM(text []byte, passwords Passwords) (*pemContent, error) {
 		case strings.HasSuffix(kind, "CERTIFICATE"):
 			c, err := parseCertificate(der)
 			out.certs = append(out.certs, pemCert{c, err})
+		case strings.HasSuffix(kind, "CRL"):
+			out.hasRevocationList = true
 		case kind == "ENCRYPTED PRIVATE KEY":
 			if passwords.Key.IsEmpty() {
 				return nil, errors.New("PEM: the key is encrypted and there is no ssl.key.password")
@@ -79,7 +82,7 @@ func pemStore(text []byte, passwords Passwords) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Store{Format: PEM}
+	out := &Store{Format: PEM, hasRevocationList: content.hasRevocationList}
 	switch {
 	case len(content.keys) > 1:
 		return nil, fmt.Errorf("PEM: %d private keys, only one is allowed", len(content.keys))

@@ -18,6 +18,7 @@ var (
 	oidKeyBag         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 1}
 	oidShroudedKeyBag = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
 	oidCertBag        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
+	oidCRLBag         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 4}
 
 	oidX509Certificate = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
 	oidFriendlyName    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20}
@@ -198,6 +199,8 @@ func (r *pkcs12Reader) bag(b *safeBag) error {
 			return fmt.Errorf("key %q: %w", alias, err)
 		}
 		r.keys = append(r.keys, bagKey{alias, id, der})
+	case b.ID.Equal(oidCRLBag):
+		r.out.hasRevocationList = true
 	case b.ID.Equal(oidCertBag):
 		var c struct {
 			Type asn1.ObjectIdentifier
@@ -220,7 +223,7 @@ func (r *pkcs12Reader) bag(b *safeBag) error {
 			r.certs = append(r.certs, bagCert{id, cert})
 		}
 	}
-	return nil // other bags hold secret keys and revocation lists
+	return nil // other bags hold secret keys
 }
 
 // decryptPKCS8 decrypts a key with the key's password, else with the store's.

@@ -46,6 +46,8 @@ type Store struct {
 	Trusted []TrustedCertificate
 	// Skipped lists the entries of the store that cannot be used, with the reasons.
 	Skipped []string
+	// hasRevocationList is true if the store has a certificate revocation list, which this package cannot apply.
+	hasRevocationList bool
 }
 
 // KeyEntry is a private key with its certificates, the key's own first.
@@ -87,6 +89,17 @@ func ParseStore(data []byte, passwords Passwords) (*Store, error) {
 	}
 	slices.SortStableFunc(s.Keys, func(a, b KeyEntry) int { return strings.Compare(a.Alias, b.Alias) })
 	return s, nil
+}
+
+// CheckTrust returns an error if the store cannot serve as a trust store: it trusts no certificate, or it revokes some.
+func (s *Store) CheckTrust() error {
+	switch {
+	case s.hasRevocationList:
+		return errors.New("the trust store has a certificate revocation list; Barnabas does not check revocation, so revoked certificates would be accepted. Remove the list to go on without this check")
+	case len(s.Trusted) == 0:
+		return noTrusted(s)
+	}
+	return nil
 }
 
 // addKey adds a key. If the key cannot be used, it notes the reason in Skipped instead.

@@ -27,7 +27,7 @@ type Config struct {
 	clusterDefault map[string]string  // dynamic, for all brokers; all valid
 	unopened       map[string]string  // stored per-broker values that are ignored because their keys are in fixedAtStart
 	defaultLogDir  string             // the default of log.dir, which depends on the user that runs the process
-	jvm            map[string]string  // the -D properties of KAFKA_OPTS
+	jvm            map[string]Setting // the -D properties of KAFKA_OPTS and the other jvmVariables
 	environ        []string           // the environment of the process, as name=value
 	broker         *Broker
 	topicParsed    map[string]any // the broker's values for topic keys, parsed
@@ -42,8 +42,8 @@ func (c *Config) Broker() *Broker { return c.broker }
 // Notes returns warnings and remarks about the configuration for the operator, in the order of the settings in the file.
 func (c *Config) Notes() []Note { return c.notes }
 
-// JVMProperty returns a -D property of KAFKA_OPTS, such as java.security.auth.login.config.
-func (c *Config) JVMProperty(name string) string { return c.jvm[name] }
+// JVMProperty returns a -D property of KAFKA_OPTS or a similar variable, such as java.security.auth.login.config.
+func (c *Config) JVMProperty(name string) string { return c.jvm[name].Value }
 
 // Environment returns an environment variable that is not a configuration key, such as KRB5_CONFIG.
 func (c *Config) Environment(name string) string {

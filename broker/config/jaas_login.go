@@ -43,11 +43,11 @@ func (c *Config) JAASOf(listener, mechanism string, file JAASFile) ([]JAASEntry,
 		if err != nil {
 			return nil, &Problem{Setting: s, Reason: err.Error(), secret: true}
 		}
-		return []JAASEntry{e}, nil
+		return []JAASEntry{e}, c.checkLoginModules([]JAASEntry{e})
 	}
 	for _, section := range []string{lower(listener) + ".KafkaServer", "KafkaServer"} {
 		if entries := file[section]; len(entries) > 0 {
-			return entries, nil
+			return entries, c.checkLoginModules(entries)
 		}
 	}
 	return nil, &JAASError{listener, mechanism}

@@ -100,7 +100,7 @@ func load(o Options) (*loader, error) {
 	l := &loader{o: o, c: &Config{
 		static:        make(map[string]Setting),
 		defaultLogDir: o.DefaultDataDir,
-		jvm:           ParseJVMOptions(o.getenv("KAFKA_OPTS")),
+		jvm:           jvmProperties(o.getenv),
 		environ:       o.Environ,
 	}}
 	if err := l.collect(); err != nil {
@@ -113,6 +113,8 @@ func load(o Options) (*loader, error) {
 		l.check(s)
 	}
 	l.crossCheckRest()
+	l.checkJVM()
+	l.checkImageVariables()
 	if len(l.problems) > 0 {
 		return l, l.problems
 	}
@@ -177,6 +179,9 @@ func (l *loader) collect() error {
 			return fmt.Errorf("--override %s: want key=value", over)
 		}
 		l.set(Setting{Name: trim(name), Value: value, File: FromCommandLine})
+	}
+	if l.o.MapEnvironment {
+		l.mapClientAuth()
 	}
 	return nil
 }
@@ -314,6 +319,10 @@ const minKeyLineLength = 32
 // unknown reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
 // variable of a container image.
 func (l *loader) unknown(s Setting) {
+	if reason := l.c.pluginRestriction(s); reason != "" {
+		l.refuse(s, reason)
+		return
+	}
 	if pluginKey(s.Name) || s.File == FromEnvironment {
 		return
 	}
@@ -332,6 +341,17 @@ func (l *loader) unknown(s Setting) {
 		n.Message += "; did you mean " + n.Nearest + "?"
 	}
 	l.notes = append(l.notes, n)
+}
+
+// pluginRestriction returns why Barnabas refuses a key outside the table that restricts access, or "" for any other key.
+func (c *Config) pluginRestriction(s Setting) string {
+	switch {
+	case s.Name == "authorizer.zookeeper.url" && s.Value != c.static["zookeeper.connect"].Value:
+		return "Barnabas reads ACLs from the cluster's own metadata, so the ACLs in this ZooKeeper would not apply"
+	case s.Name == "enable.fips" && strings.EqualFold(s.Value, "true"):
+		return "Barnabas does not have Confluent's FIPS mode, so other algorithms would be accepted"
+	}
+	return ""
 }
 
 // pluginKey reports whether a key belongs to a family that plug-ins read. The table does not list these keys.

@@ -187,13 +187,19 @@ func (c *Config) weakTLS(l *Listener, at string, add func(key, format string, ar
 			add(key("ssl.cipher.suites"), "listener %s allows the weak cipher suite %s", at, suite)
 		}
 	}
+	if c.trustsSystemCAs(l) {
+		add(key("ssl.truststore.location"), "listener %s accepts client certificates from every CA that this machine trusts, including all public CAs", at)
+	}
+}
+
+// trustsSystemCAs reports whether a listener with TLS asks for client certificates and has no trust store.
+func (c *Config) trustsSystemCAs(l *Listener) bool {
+	value, _ := c.settingsOf(l)
 	auth := value("ssl.client.auth")
 	if l.Protocol.SASL() && !c.IsSet(listenerPrefix+lower(l.Name)+".ssl.client.auth") {
 		auth = "none"
 	}
-	if auth != "" && auth != "none" && value("ssl.truststore.location") == "" && value("ssl.truststore.certificates") == "" {
-		add(key("ssl.truststore.location"), "listener %s accepts client certificates from every CA that this machine trusts, including all public CAs", at)
-	}
+	return auth != "" && auth != "none" && value("ssl.truststore.location") == "" && value("ssl.truststore.certificates") == ""
 }
 
 func (c *Config) weakBearer(l *Listener, at string, add func(key, format string, args ...any)) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 )
@@ -84,8 +83,8 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 	if !ok {
 		return nil, &Problem{Setting: c.static["config.providers"], Reason: "provider " + alias + " has no " + key}
 	}
-	if allowed, ok := c.jvm[providerProperty]; ok && !slices.Contains(SplitCSV(allowed), s.Value) {
-		return nil, &Problem{Setting: s, Reason: "is not among the provider classes allowed by the JVM property " + providerProperty, Allowed: allowed}
+	if !c.JVMAllows(providerProperty, s.Value) {
+		return nil, &Problem{Setting: s, Reason: "is not among the provider classes allowed by the JVM property " + providerProperty, Allowed: c.JVMProperty(providerProperty)}
 	}
 	param := func(name string) string { return c.static["config.providers."+alias+".param."+name].Value }
 	paths := SplitCSV(param("allowed.paths"))

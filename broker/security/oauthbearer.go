@@ -44,6 +44,9 @@ func (m *Manager) bearer(c *config.Config, listener, class string, file config.J
 	if url == "" {
 		return madeMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
 	}
+	if property := "org.apache.kafka.sasl.oauthbearer.allowed.urls"; !c.JVMAllows(property, url) {
+		return madeMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not among the URLs of the JVM property " + property)
+	}
 	o := bearer.Options{Issuer: text("expected.issuer"), Audience: config.SplitCSV(text("expected.audience")),
 		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name"), Now: m.opts.Clock.Now}
 	unverified := func(claim string) bool { return strings.EqualFold(text("allow.unverified."+claim), "true") }

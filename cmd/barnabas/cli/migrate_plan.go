@@ -298,7 +298,7 @@ func settingDifferences(settings map[string]string) (lines []string) {
 		case k == nil:
 			unknown = append(unknown, name)
 		case !k.NoDefault && value == k.Default, k.Name == "sasl.server.callback.handler.class":
-		case (k.Name == "metric.reporters" || k.Name == "kafka.metrics.reporters" || k.Name == "security.providers") && value != "":
+		case (k.Name == "metric.reporters" || k.Name == "kafka.metrics.reporters") && value != "":
 			lines = append(lines, fmt.Sprintf("%s: Java plugins do not run in Barnabas: %s", name, value))
 		case k.Tier == config.TierNotYet || k.Tier == config.TierNoEffect || k.Tier == config.TierAbandoned:
 			ignored = append(ignored, name)
