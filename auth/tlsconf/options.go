@@ -31,6 +31,8 @@ type Options struct {
 	EnabledProtocols []string
 	Protocol         string
 	CipherSuites     []string
+	// StrongSuitesOnly leaves the suites with CBC out of the default that applies if CipherSuites is empty.
+	StrongSuitesOnly bool
 
 	// AllowDNChanges and AllowSANChanges let a reload switch to a certificate with a different subject or different subject
 	// alternative names.
@@ -212,6 +214,13 @@ func mismatch(configured string, found Format) bool {
 	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isFormat(configured) || strings.EqualFold(configured, string(PEM)))
 }
 
+// strongSuites are the suites of TLS 1.2 with forward secrecy and authenticated encryption. All suites of TLS 1.3 have both.
+var strongSuites = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+}
+
 func (o *Options) config(m *material, pool *x509.CertPool) (*tls.Config, error) {
 	clientAuth, err := clientAuthOf(o.ClientAuth)
 	if err != nil {
@@ -227,6 +236,9 @@ func (o *Options) config(m *material, pool *x509.CertPool) (*tls.Config, error) 
 		return nil, err
 	}
 	m.warnings = append(m.warnings, warnings...)
+	if len(o.CipherSuites) == 0 && o.StrongSuitesOnly {
+		ids = strongSuites
+	}
 	if lowest < tls.VersionTLS12 {
 		m.warnings = append(m.warnings, "TLS below 1.2 is enabled")
 	}

@@ -431,7 +431,7 @@ var tables = [ScopeClientMetrics + 1][]*Key{
 		{Name: "socket.send.buffer.bytes", Type: 3, Default: "102400", Importance: "HIGH", Section: "Network", Doc: "Send buffer size of a connection's socket; -1 uses the operating system's default."},
 		{Name: "ssl.allow.dn.changes", Type: 1, Default: "false", Importance: "LOW", Section: "TLS", Doc: "Allows the certificate of a reloaded keystore to have a different distinguished name (DN)."},
 		{Name: "ssl.allow.san.changes", Type: 1, Default: "false", Importance: "LOW", Section: "TLS", Doc: "Allows the certificate of a reloaded keystore to have different subject alternative names (SANs)."},
-		{Name: "ssl.cipher.suites", Type: 7, Importance: "MEDIUM", Dynamic: 1, Section: "TLS", Doc: "Accepted TLS cipher suites. If empty, the secure default suites are accepted."},
+		{Name: "ssl.cipher.suites", Type: 7, Importance: "MEDIUM", Dynamic: 1, Section: "TLS", Doc: "Accepted TLS cipher suites. If empty, Go's default suites are accepted; with security.profile=strict only those with AES-GCM or ChaCha20."},
 		{Name: "ssl.client.auth", Type: 2, Default: "none", Valid: Valid{Kind: 2, Values: []string{"required", "requested", "none"}, Text: "[required, requested, none]"}, Importance: "MEDIUM", Dynamic: 1, Section: "TLS", Doc: "Whether clients must (required), may (requested) or need not (none) present a certificate."},
 		{Name: "ssl.enabled.protocols", Type: 7, Default: "TLSv1.2,TLSv1.3", Importance: "MEDIUM", Dynamic: 1, Section: "TLS", Doc: "TLS versions that are accepted."},
 		{Name: "ssl.endpoint.identification.algorithm", Type: 2, Default: "https", Importance: "LOW", Dynamic: 1, Section: "TLS", Doc: "With https, the broker verifies the host name in another broker's certificate. Empty disables the check."},

@@ -21,6 +21,9 @@ type Weakness struct {
 // strictProfile is the value of security.profile that refuses weaknesses.
 const strictProfile = "strict"
 
+// IsStrict reports whether security.profile is strict.
+func (c *Config) IsStrict() bool { return c.text("security.profile") == strictProfile }
+
 // Weaknesses returns all weaknesses of the settings, each once. It does not read the files that the settings refer to, such
 // as user files and certificates.
 func (c *Config) Weaknesses() []Weakness {
@@ -229,7 +232,7 @@ func isLoopback(host string) bool {
 // CheckProfile returns why security.profile=strict forbids the settings. It returns nil if the settings have no weaknesses,
 // or if security.profile is not strict.
 func (c *Config) CheckProfile() error {
-	if c.text("security.profile") != strictProfile {
+	if !c.IsStrict() {
 		return nil
 	}
 	for _, w := range c.Weaknesses() {
@@ -240,7 +243,7 @@ func (c *Config) CheckProfile() error {
 
 // checkProfile reports all weaknesses as problems if security.profile is strict.
 func (l *loader) checkProfile() {
-	if l.c.text("security.profile") != strictProfile {
+	if !l.c.IsStrict() {
 		return
 	}
 	for _, w := range l.c.Weaknesses() {

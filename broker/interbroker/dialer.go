@@ -54,7 +54,9 @@ func clientTLS(c *config.Config, listener string) (*tlsconf.Client, error) {
 		v, _ := c.ListenerValue(listener, "", key)
 		return v
 	}
-	return tlsconf.NewClient(tlsconf.ReadOptions(text), text("ssl.endpoint.identification.algorithm") != "")
+	o := tlsconf.ReadOptions(text)
+	o.StrongSuitesOnly = c.IsStrict()
+	return tlsconf.NewClient(o, text("ssl.endpoint.identification.algorithm") != "")
 }
 
 // Dial connects to address, a host and a port, and returns the connection when this node has logged in.

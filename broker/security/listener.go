@@ -123,6 +123,7 @@ func tlsOptions(c *config.Config, l config.Listener) tlsconf.Options {
 		return v
 	}
 	o := tlsconf.ReadOptions(text)
+	o.StrongSuitesOnly = c.IsStrict()
 	o.ClientAuth = text("ssl.client.auth")
 	o.AllowDNChanges = c.ListenerSwitch(l.Name, "ssl.allow.dn.changes")
 	o.AllowSANChanges = c.ListenerSwitch(l.Name, "ssl.allow.san.changes")

@@ -203,6 +203,7 @@ func zooKeeperTLS(c *config.Config) (encryption func() *tls.Config, hasCertifica
 	}
 	property := strings.NewReplacer("keystore", "keyStore", "truststore", "trustStore", "enabled.protocols", "enabledProtocols", "cipher.suites", "ciphersuites")
 	o := tlsconf.ReadOptions(func(key string) string { return text("zookeeper."+key, "zookeeper."+property.Replace(key)) })
+	o.StrongSuitesOnly = c.IsStrict()
 	client, err := tlsconf.NewClient(o, verifyHost)
 	if err != nil {
 		return nil, false, fmt.Errorf("TLS to ZooKeeper: %w", err)
