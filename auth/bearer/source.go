@@ -150,6 +150,9 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 	}
 	r.Header.Set("Accept", "application/json")
 	answer, err := s.client.Do(r)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // the outer error quotes the URL, whose user or query may be a secret
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -327,7 +327,7 @@ func settingText(t kmsg.ConfigResourceType, name string, value *string) string {
 	}
 	for _, k := range config.Keys(scope) {
 		if k.Name == name && !k.Sensitive() {
-			return name + "=" + deref(value)
+			return name + "=" + config.HideURLSecrets(deref(value))
 		}
 	}
 	return name + "=" + redacted

@@ -18,6 +18,8 @@ type Setting struct {
 	Source kmsg.ConfigSource
 	File   string // properties file, "command line" or "environment"; empty if dynamic
 	Line   int    // 1-based; 0 if not from a file
+
+	unresolved string // the value as written, if a config provider has changed it
 }
 
 // Config is all effective values of one broker. It is immutable.

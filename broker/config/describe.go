@@ -116,7 +116,7 @@ func (c *Config) brokerEntry(name string, perBroker bool) Entry {
 		s.Value, ok = c.defaultOf(name)
 	}
 	if ok {
-		e.Value = ptr(k.canonical(s.Value))
+		e.Value = ptr(HideURLSecrets(k.canonical(s.Value)))
 	}
 	return e
 }
@@ -159,7 +159,7 @@ func (c *Config) synonyms(name string, spellings []string, sensitive bool) []Syn
 	add := func(spelling, value string, source kmsg.ConfigSource) {
 		s := Synonym{Name: spelling, Source: source}
 		if !sensitive {
-			s.Value = ptr(value)
+			s.Value = ptr(HideURLSecrets(value))
 		}
 		list = append(list, s)
 	}

@@ -45,13 +45,14 @@ func (c *Config) Print(all bool) []string {
 	sort.Strings(names)
 	for i, name := range names {
 		s, ok := c.lookup(name)
+		value := s.shown()
 		switch {
 		case sensitiveName(name) && ok:
-			s.Value = Redacted
+			value = Redacted
 		case !ok:
-			s.Value = "null"
+			value = "null"
 		}
-		names[i] = name + " = " + s.Value
+		names[i] = name + " = " + value
 	}
 	return names
 }

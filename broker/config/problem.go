@@ -20,13 +20,13 @@ func (p *Problem) Error() string {
 		b.WriteString(at + ": ")
 	}
 	if p.Name != "" {
-		value := p.Value
+		value := p.shown()
 		if p.secret {
 			value = Redacted
 		}
 		b.WriteString(p.Name + "=" + value + ": ")
 	}
-	b.WriteString(p.Reason)
+	b.WriteString(HideURLSecrets(p.Reason))
 	if p.Allowed != "" {
 		b.WriteString(" (allowed: " + p.Allowed + ")")
 	}

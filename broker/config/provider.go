@@ -50,7 +50,9 @@ func (c *Config) resolveProviders(o Options) Problems {
 			problems = append(problems, &Problem{Setting: s, Reason: err.Error(), secret: sensitiveName(name)})
 			continue
 		}
-		s.Value = trim(value)
+		if value != s.Value {
+			s.unresolved, s.Value = s.Value, trim(value)
+		}
 		c.static[name] = s
 	}
 	return problems

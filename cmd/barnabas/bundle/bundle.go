@@ -265,6 +265,9 @@ func write(ctx context.Context, w io.Writer, parts []part) (missing []string, er
 			missing = append(missing, fmt.Sprintf("%s: %v", p.name, err))
 			data = append(data, fmt.Sprintf("not complete: %v\n", err)...)
 		}
+		if strings.HasSuffix(p.name, ".txt") { // a log may come from a release that printed such URLs
+			data = []byte(config.HideURLSecrets(string(data)))
+		}
 		data = data[max(0, len(data)-maxPart):]
 		header := &tar.Header{Name: "barnabas-debug/" + p.name, Mode: 0o600, Size: int64(len(data)), ModTime: time.Now()}
 		if err := archive.WriteHeader(header); err != nil {

@@ -1,0 +1,25 @@
+package bundle
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"io"
+	"testing"
+)
+
+func TestBundleHasNoPasswordOfURL(t *testing.T) {
+	var packed bytes.Buffer
+	log := func(context.Context) ([]byte, error) { return []byte("url = https://kafka:canary@issuer/keys\n"), nil }
+	if _, err := write(t.Context(), &packed, []part{{"log.txt", log}}); err != nil {
+		t.Fatal(err)
+	}
+	z, err := gzip.NewReader(&packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive, err := io.ReadAll(z)
+	if err != nil || bytes.Contains(archive, []byte("canary")) || !bytes.Contains(archive, []byte("@issuer/keys")) {
+		t.Errorf("%v: %s", err, bytes.Trim(archive, "\x00"))
+	}
+}
