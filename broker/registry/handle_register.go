@@ -18,8 +18,9 @@ type candidate struct {
 	kind       string // the schema type: AVRO, JSON or PROTOBUF
 	text       string // the text that would be written to the topic
 	references []Reference
-	form       string // a digest that is the same for equal schemas; see formOf
-	lacksTopic bool   // the subject may not use the reserved memory; see call.hasTopic
+	form       string                    // a digest that is the same for equal schemas; see formOf
+	lacksTopic bool                      // the subject may not use the reserved memory; see call.hasTopic
+	hides      func(subject string) bool // reports whether the caller may not read a subject; nil if it may read all
 	parsed     content
 	id, number int // the schema id and version number that the client chose for an import; 0 for none
 }
@@ -169,6 +170,7 @@ func (c *call) register() (any, error) {
 		return nil, err
 	}
 	given.lacksTopic = !c.hasTopic()
+	given.hides = func(subject string) bool { return !sees(c.who, subject) }
 	if given.id != 0 || given.number != 0 {
 		return idAnswer{given.id}, c.importVersion(given)
 	}

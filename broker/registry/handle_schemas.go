@@ -3,10 +3,13 @@ package registry
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/registry/document"
@@ -354,7 +357,31 @@ func (c *call) deleteSubject() (any, error) {
 			return records, err
 		})
 	})
-	return numbers, err
+	return numbers, c.explainReferences(err)
+}
+
+// explainReferences adds to the error of a deletion that subjects which the caller may not read refer to the schema, if that
+// is so. The caller cannot find these subjects, so the log names them for an administrator.
+func (c *call) explainReferences(err error) error {
+	const maxLogged = 10
+	refused, ok := errors.AsType[*referencedError](err)
+	if !ok {
+		return err
+	}
+	var hidden []string
+	for _, v := range refused.by {
+		if len(hidden) < maxLogged && !sees(c.who, v.Subject) {
+			hidden = append(hidden, fmt.Sprintf("%s version %d", v.Subject, v.Number))
+		}
+	}
+	if len(hidden) == 0 {
+		return refused.answer
+	}
+	if skipped, ok := c.who.Context.Refusals.Say(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
+		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
+			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
+	}
+	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", refused.answer.Message)
 }
 
 func deletion(forGood bool) string {
@@ -380,5 +407,5 @@ func (c *call) deleteVersion() (any, error) {
 			return records, err
 		})
 	})
-	return deleted, err
+	return deleted, c.explainReferences(err)
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Schema is the text of a schema together with its id. Within a context, all versions with the same text share one id, even
-// across subjects. A text has several ids only if an import or another registry assigned them.
+// Schema is the text of a schema together with its id. Within a context, versions with the same text share one id, even
+// across subjects. A text has several ids if an import or another registry assigned them, or by [candidate.mayShare].
 type Schema struct {
 	Context    string // a prefix such as ":.dev:", or "" for the default context
 	ID         int

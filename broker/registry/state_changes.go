@@ -88,11 +88,12 @@ func (s *State) checkRoom(size int, hasTopic bool) error {
 }
 
 // register returns the schema id for a new version of a subject, and the records to write. If the context already contains
-// an equal schema, the new version reuses that schema's id and text.
+// an equal schema that the subject may share, the new version reuses that schema's id and text.
 func (s *State) register(subject string, given candidate) (id int, records []record, err error) {
 	sp := s.space(contextOf(subject))
-	if ids := sp.ids[given.form]; len(ids) > 0 {
-		id = ids[0]
+	ids := sp.ids[given.form]
+	if i := slices.IndexFunc(ids, func(id int) bool { return given.mayShare(sp.schemas[id], subject) }); i >= 0 {
+		id = ids[i]
 	} else if id = sp.maxID + 1; id > math.MaxInt32 {
 		return 0, nil, errorf(codeStoreFailed, "All ids are taken")
 	}
@@ -100,6 +101,24 @@ func (s *State) register(subject string, given candidate) (id int, records []rec
 		return 0, nil, err
 	}
 	return id, records, nil
+}
+
+// mayShare reports whether a new version of a subject may take the id and text of an equal schema. Nothing may cross between
+// subjects with different rights. So the caller must be able to read that schema already, because an old id would confirm a
+// guess. And a Protobuf schema must have the same text, because equal ones can differ in their comments.
+func (c *candidate) mayShare(known *Schema, subject string) bool {
+	if known.subjects[subject] {
+		return true
+	}
+	if c.kind == typeProtobuf && c.text != known.Text {
+		return false
+	}
+	for other := range known.subjects {
+		if c.hides == nil || !c.hides(other) {
+			return true
+		}
+	}
+	return false
 }
 
 // importVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's

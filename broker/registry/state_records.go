@@ -137,9 +137,8 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
 		sp.schemas[v.ID] = schema
 		if schema.form != "" {
-			ids := append(sp.ids[schema.form], v.ID)
-			slices.Sort(ids)
-			sp.ids[schema.form] = ids
+			i, _ := slices.BinarySearch(sp.ids[schema.form], v.ID)
+			sp.ids[schema.form] = slices.Insert(sp.ids[schema.form], i, v.ID)
 		}
 	}
 	sp.maxID = max(sp.maxID, v.ID)
