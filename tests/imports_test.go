@@ -66,7 +66,10 @@ var allowed = map[string][]string{
 	"broker/security":            {"broker/audit", "broker/clock", "broker/config", "acl", "auth", "metadata", "protocol"},
 	"broker/telemetry":           {"broker/config", "metadata", "protocol"},
 
-	"cmd":   {"broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
+	"internal/records": {"protocol"},
+	"internal/backup":  {"internal/records", "broker/registry/serde", "metadata", "acl", "platform"},
+
+	"cmd":   {"internal", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
 	"tests": {"cmd", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
 }
 

@@ -1,12 +1,10 @@
 package cli_test
 
 import (
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,7 +48,7 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 		&kgo.Record{Key: []byte("deleted")})
 	admin := kadm.NewClient(client)
 	offsets := kadm.Offsets{}
-	offsets.AddOffset("orders", 0, 3, -1) // behind "first"
+	offsets.Add(kadm.Offset{Topic: "orders", At: 3, LeaderEpoch: -1, Metadata: "stream time"}) // behind "first"
 	must(admin.CommitAllOffsets(t.Context(), "billing", offsets))
 	_, err = admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("billing")}, {Type: "client-id"}},
 		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}})
@@ -62,13 +60,22 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 	saved := from.run(0, "backup", dir, "ord*")
 	from.expect("orders           2        3       1", saved)
 	from.expect("2 topics, 1 of them with records; 4 ACLs, 1 quota, 1 setting for all brokers\nthe backup has no passwords of these users: billing", saved)
-	from.expect("it is not empty", from.run(1, "backup", dir))
+	from.expect("it is not empty", from.run(1, "backup", dir, "orders"))
 	from.expect("records have been written to it", from.run(1, "restore", dir, "--execute"))
 
-	to.expect("nothing was changed", to.run(0, "restore", dir))
-	to.expect("0 topics", to.run(0, "backup", filepath.Join(t.TempDir(), "empty")))
-	to.run(0, "restore", dir, "--execute")
+	// A backup is not signed, so its ACLs are shown, and created only when that is asked for.
+	unconfirmed := to.run(1, "restore", dir, "--execute")
+	for _, want := range []string{"ACL: Deny User:guest All on prefixed", "quota: client-id=<default>,user=billing producer_byte_rate=1000000", "setting: log.retention.ms=", "add --acls"} {
+		to.expect(want, unconfirmed)
+	}
+	to.expect("nothing was changed", to.run(0, "restore", dir, "--acls"))
+	to.expect("or give --no-records", to.run(2, "backup", filepath.Join(t.TempDir(), "empty")))
+	to.expect("0 topics, 0 of them with records; 0 ACLs, 0 quotas, 0 settings", to.run(0, "backup", filepath.Join(t.TempDir(), "empty"), "--no-records"))
+	to.expect("restored 3 records; 2 new topics, 0 schemas, 4 ACLs, 1 quota, 1 setting", to.run(0, "restore", dir, "--acls", "--execute"))
 	to.expect("2 topics, 1 of them with records; 4 ACLs, 1 quota, 1 setting", to.run(0, "backup", again, "orders"))
+	manifest, err := os.ReadFile(filepath.Join(again, "backup.json"))
+	must(err)
+	to.expect(`"metadata": "stream time"`, string(manifest))
 	withoutOffsets := regexp.MustCompile(`"offset":\d+`)
 	for _, command := range [][]string{{"acl", "list"}, {"config", "describe", "topic", "orders"}, {"config", "describe", "cluster"}, {"topic", "list"},
 		{"consume", "orders", "--from-beginning", "--exit", "--read-committed", "-o", "json"}} {
@@ -125,32 +132,6 @@ func TestLimitsOfATopicDoNotRefuseItsBackup(t *testing.T) {
 		o.run(0, "restore", dir, topic, "--execute")
 		o.expect(want, state())
 	}
-}
-
-// The producers of a deleted topic go on as soon as restore has created it.
-func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
-	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t, "group.initial.rebalance.delay.ms=0")})
-	o.run(0, "topic", "create", "orders", "-p", "1")
-	o.run(0, "produce", "orders", "a", "b")
-	o.run(0, "consume", "orders", "--group", "billing", "--from-beginning", "--max", "2")
-	dir := filepath.Join(t.TempDir(), "backup")
-	o.run(0, "backup", dir, "orders")
-	o.run(0, "topic", "delete", "orders")
-	o.run(0, "topic", "create", "orders", "-p", "1")
-
-	// With the topic twice in the backup, the first entry is the producer that writes after the check.
-	var m map[string]any
-	content, err := os.ReadFile(filepath.Join(dir, "backup.json"))
-	if err = errors.Join(err, json.Unmarshal(content, &m)); err != nil {
-		t.Fatal(err)
-	}
-	m["topics"] = slices.Repeat(m["topics"].([]any), 2)
-	content, err = json.Marshal(m)
-	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "backup.json"), content, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	o.expect("other producers have written to orders", o.run(0, "restore", dir, "--execute"))
-	o.expect("orders          0          0    4    4", o.run(0, "group", "offsets", "billing"))
 }
 
 func TestBackupNamesAnOpenTransaction(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/records"
 )
 
 // consumeOptions are the options of a consumer. The flags of consume set them.
@@ -32,8 +35,7 @@ type consumeOptions struct {
 	readCommitted bool
 }
 
-// endedWait is how long a consumer waits without receiving a record before it checks whether it has reached the end. Its
-// position alone does not always show that, because the last offsets may hold no records that a client receives.
+// endedWait is how long a member of a group waits without receiving a record before --exit ends it.
 const endedWait = time.Second
 
 func consumeCommand() *command {
@@ -107,7 +109,7 @@ func (e *env) recordWriter(format string) (func([]byte, *kgo.Record) ([]byte, er
 		return nil, badUsage("--format and -o json exclude each other")
 	case e.output == "json":
 		return func(b []byte, r *kgo.Record) ([]byte, error) {
-			line, err := json.Marshal(newRecordJSON(r))
+			line, err := json.Marshal(records.NewJSON(r))
 			return append(append(b, line...), '\n'), err
 		}, nil
 	case format == "":
@@ -120,12 +122,6 @@ func (e *env) recordWriter(format string) (func([]byte, *kgo.Record) ([]byte, er
 	return func(b []byte, r *kgo.Record) ([]byte, error) { return f.AppendRecord(b, r), nil }, nil
 }
 
-// partitionKey names a partition in maps.
-type partitionKey struct {
-	topic     string
-	partition int32
-}
-
 // consumer is one run of consume.
 type consumer struct {
 	e     *env
@@ -134,12 +130,10 @@ type consumer struct {
 	write func([]byte, *kgo.Record) ([]byte, error)
 	out   *bufio.Writer
 
-	// ends holds the unread range of each partition that has not been read to its end. It is used only with --exit and
-	// without a group.
-	ends     map[partitionKey]*remainder
-	assigned atomic.Bool // the group has given us partitions
-	left     time.Time   // when the consumer last lost its group membership or failed to join; zero if never
-	leftErr  error       // the most recent error of the group session
+	ranges   []records.Range // what to read with --exit and without a group
+	assigned atomic.Bool     // the group has given us partitions
+	left     time.Time       // when the consumer last lost its group membership or failed to join; zero if never
+	leftErr  error           // the most recent error of the group session
 	read     int64
 	unread   []error // errors of the partitions that cannot be read
 }
@@ -170,7 +164,11 @@ func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte,
 	if err := c.begin(); err != nil {
 		return 0, err
 	}
-	err = c.poll()
+	if o.exit && o.group == "" {
+		err = c.readRanges()
+	} else {
+		err = c.poll()
+	}
 	if err == nil && o.group != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(e.ctx), e.timeout)
 		defer cancel()
@@ -179,7 +177,7 @@ func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte,
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }
 
-// begin looks up the start offset of each partition and, with --exit, its end offset, and starts consuming. In a consumer
+// begin looks up the start offset of each partition. With --exit it fills c.ranges; otherwise it starts consuming. In a consumer
 // group the client library chooses the offsets, so begin only checks that the topics exist.
 func (c *consumer) begin() error {
 	ctx, cancel := context.WithTimeout(c.e.ctx, c.e.timeout)
@@ -202,10 +200,9 @@ func (c *consumer) begin() error {
 		if end, err = list(ctx, c.o.topics...); err != nil {
 			return failed(err, "cannot list offsets")
 		}
-		c.ends = map[partitionKey]*remainder{}
 	}
 	starts := map[string]map[int32]kgo.Offset{}
-	for _, topic := range c.o.topics {
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(c.o.topics))) {
 		there := m.Topics[topic].Partitions.Numbers()
 		if err := hasPartitions(topic, there, c.o.partitions); err != nil {
 			return err
@@ -226,9 +223,7 @@ func (c *consumer) begin() error {
 					c.unread = append(c.unread, failed(err, "cannot read %s-%d", topic, p))
 					continue
 				}
-				if o.Offset < last {
-					c.ends[partitionKey{topic, p}] = &remainder{topicID: m.Topics[topic].ID, next: o.Offset, end: last}
-				}
+				c.ranges = append(c.ranges, records.Range{Topic: topic, Partition: p, Start: o.Offset, End: last})
 			}
 			starts[topic][p] = kgo.NewOffset().At(o.Offset)
 		}
@@ -238,7 +233,10 @@ func (c *consumer) begin() error {
 		c.unread = nil
 		return err
 	}
-	if len(c.unread) > 0 && !c.o.exit {
+	if c.o.exit {
+		return nil
+	}
+	if len(c.unread) > 0 {
 		// Without --exit the command may never end, so show the errors now.
 		c.e.exitCode(errors.Join(c.unread...))
 		c.unread = []error{errShown}
@@ -300,15 +298,55 @@ func mapOffsets(listed kadm.ListedOffsets, offset func(kadm.ListedOffset) int64)
 	return listed
 }
 
+// print prints the records that are not control records, until --max is reached.
+func (c *consumer) print(batch []*kgo.Record) (err error) {
+	var buf []byte
+	for _, r := range batch {
+		if r.Attrs.IsControl() || c.read == c.o.max {
+			continue
+		}
+		c.read++
+		if buf, err = c.write(buf[:0], r); err != nil {
+			return err
+		}
+		if _, err = c.out.Write(buf); err != nil {
+			return err
+		}
+	}
+	return c.out.Flush()
+}
+
+// readRanges prints c.ranges. --max, --wait and Ctrl-C end it early without an error.
+func (c *consumer) readRanges() error {
+	ctx, stop := context.WithCancel(c.e.ctx)
+	defer stop()
+	wait := cmp.Or(c.o.wait, math.MaxInt64)
+	idle := time.AfterFunc(wait, stop)
+	defer idle.Stop()
+	var printErr error
+	options := records.ReadOptions{Committed: c.o.readCommitted, Timeout: max(c.e.timeout, 2*c.o.wait)}
+	err := records.Read(ctx, c.cl, c.ranges, options, func(batch []*kgo.Record) error {
+		idle.Stop()
+		defer idle.Reset(wait)
+		if printErr = c.print(batch); c.read == c.o.max {
+			stop()
+		}
+		return printErr
+	})
+	if printErr != nil || ctx.Err() != nil {
+		return printErr
+	}
+	if unread, ok := errors.AsType[*records.ReadError](err); ok {
+		return failed(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+	}
+	return err
+}
+
 // poll reads and prints until a condition to stop holds.
 func (c *consumer) poll() error {
 	o := c.o
-	lastCame, asked := time.Now(), time.Now()
-	var buf []byte
+	asked := time.Now()
 	for o.max < 0 || c.read < o.max {
-		if o.exit && o.group == "" && len(c.ends) == 0 {
-			return nil
-		}
 		idle := c.idleLimit()
 		ctx, cancel := c.e.ctx, context.CancelFunc(func() {})
 		if idle > 0 {
@@ -332,46 +370,20 @@ func (c *consumer) poll() error {
 			}
 			return failed(f.Err, "cannot read %s", fetchPlace(f))
 		}
-		came := false
-		var err error
-		fetches.EachRecord(func(r *kgo.Record) {
-			came = true
-			c.reached(r)
-			if r.Attrs.IsControl() || err != nil {
-				return
-			}
-			c.read++
-			buf, err = c.write(buf[:0], r)
-			if err == nil {
-				_, err = c.out.Write(buf)
-			}
-		})
-		if err = errors.Join(err, c.out.Flush()); err != nil {
+		if err := c.print(fetches.Records()); err != nil {
 			return err
 		}
 		if o.group != "" {
 			c.cl.MarkCommitRecords(fetches.Records()...)
 		}
 		switch {
-		case came:
-			lastCame, asked = time.Now(), time.Now()
+		case fetches.NumRecords() > 0:
+			asked = time.Now()
 		case o.group != "" && !c.assigned.Load() && o.exit && !c.left.IsZero() && time.Since(c.left) > c.e.timeout:
 			return failed(c.leftErr, "cannot read as a member of group %s", o.group)
 		case o.group != "" && !c.assigned.Load() && o.wait == 0:
-			lastCame, asked = time.Now(), time.Now() // the group is still rebalancing
+			asked = time.Now() // the group is still rebalancing
 		case idle > 0 && time.Since(asked) >= idle:
-			if len(c.ends) > 0 && o.wait == 0 {
-				if c.skipEmpty() {
-					lastCame = time.Now()
-				}
-				for key, left := range c.ends {
-					if time.Since(lastCame) >= c.e.timeout {
-						return failed(cmp.Or(left.err, context.DeadlineExceeded), "cannot read %s-%d to its end", key.topic, key.partition)
-					}
-				}
-				asked = time.Now()
-				continue
-			}
 			if o.max >= 0 && !o.exit {
 				return &incompleteError{fmt.Sprintf("received %s instead of %d before --wait %v expired", count(int(c.read), "record"), o.max, o.wait)}
 			}
@@ -417,10 +429,4 @@ func (c *consumer) idleLimit() time.Duration {
 		return endedWait
 	}
 	return 0
-}
-
-// reached advances the read position of the record's partition past the record.
-func (c *consumer) reached(r *kgo.Record) {
-	key := partitionKey{r.Topic, r.Partition}
-	c.advance(key, r.Offset+1)
 }

@@ -53,7 +53,7 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 	run(1, "no topic bills", "copy", "bills", from, to)
 	run(1, "the same cluster", "copy", "orders-eu", from, "--to="+prod.Address())
 	copied := run(0, "orders-eu", "copy", "orders*", from, to, "--groups", "--max", "5", "--since", "-1d", "--mask", "value.email", "--mask", "value.items.name", "--mask", "header.user")
-	for _, want := range []string{"orders-eu           2       10       1", "orders-us           1        0       0"} {
+	for _, want := range []string{"orders-eu           2       10       1", "orders-us           1        0       0", "orders-eu: value.email masked in 9 of 10 records"} {
 		if !strings.Contains(copied, want) {
 			t.Errorf("the result lacks %q:\n%s", want, copied)
 		}
@@ -82,7 +82,7 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 		}
 	}
 	run(1, "records have been written to it", "copy", "orders-eu", from, to)
-	run(1, "no record had value.emial", "copy", "orders-eu", from, to, "--append", "--mask", "value.emial")
+	run(1, "no record of orders-eu has value.emial", "copy", "orders-eu", from, to, "--append", "--mask", "value.emial")
 	run(0, "", "produce", "orders-us", "no JSON", from)
 	run(1, "cannot be masked in it", "copy", "orders-us", from, to, "--mask", "value.email")
 	run(0, "orders-us", "copy", "orders-us", from, to, "--mask", "value")

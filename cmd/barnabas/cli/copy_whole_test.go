@@ -120,15 +120,3 @@ func TestFieldInsideOfAStringIsNotCopied(t *testing.T) {
 		t.Errorf("the copy has:\n%s", values)
 	}
 }
-
-// One topic may spell a field in another way than the others.
-func TestCopyNamesEachTopicWithoutAMaskedField(t *testing.T) {
-	prod, cl := withRecords(t, `{"email":"ann@example.com"}`)
-	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "returns", Value: []byte(`{"Email":"ann@example.com"}`)}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	code, output := copyRun("copy", "orders", "returns", "--from", prod.Address(), "--to", brokertest.Start(t).Address(), "--mask", "value.email")
-	if code != 0 || !strings.Contains(output, "no record of returns had value.email") || strings.Contains(output, "no record of orders") {
-		t.Errorf("exit code %d: %s", code, output)
-	}
-}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/records"
 )
 
 // produceOptions configures a producer that turns input lines into records. The flags of `produce` set the fields.
@@ -206,6 +208,10 @@ func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Rec
 			readErr = &failure{what: fmt.Sprintf("cannot use line %d", n), why: err.Error()}
 			break
 		}
+		if records.BatchBytes(r) > records.DefaultBatchBytes {
+			promise(r, e.produceLarge(ctx, cl, opts, r))
+			continue
+		}
 		if !o.hasTimestamps() {
 			cl.Produce(ctx, r, promise)
 			continue
@@ -228,6 +234,23 @@ func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Rec
 	return written, flushErr
 }
 
+// produceLarge writes a record that is too large for the batches of cl, after all records that cl has buffered. The record
+// is a batch of its own, so the broker decides whether the topic allows it. A higher limit for cl itself would join small
+// records into batches that the topic refuses.
+func (e *env) produceLarge(ctx context.Context, cl *kgo.Client, opts []kgo.Opt, r *kgo.Record) error {
+	if err := cl.Flush(ctx); err != nil {
+		return err
+	}
+	large, err := e.connect(append(opts, kgo.ProducerBatchMaxBytes(records.MaxBatchBytes))...)
+	if err != nil {
+		return err
+	}
+	defer large.Close()
+	ctx, cancel := context.WithTimeout(ctx, max(e.timeout, time.Second))
+	defer cancel()
+	return large.ProduceSync(ctx, r).FirstErr()
+}
+
 // ping checks quickly whether a broker answers. The producer itself would retry until the records time out, and the timeout
 // error would hide the cause.
 func (e *env) ping(cl *kgo.Client) error {
@@ -244,12 +267,12 @@ func (o *produceOptions) record(line []byte) (*kgo.Record, error) {
 	}
 	switch {
 	case o.json:
-		var j recordJSON
+		var j records.JSON
 		if err := decodeJSON(line, &j); err != nil {
 			return nil, err
 		}
 		var err error
-		if r, err = j.record(); err != nil {
+		if r, err = j.Record(); err != nil {
 			return nil, err
 		}
 		if err := o.schemas.takeJSON(r, &j); err != nil {

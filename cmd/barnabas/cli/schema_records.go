@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+	"github.com/barnabas-broker/barnabas/internal/records"
 )
 
 // schemaReader converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
@@ -74,7 +75,7 @@ func (s *schemaReader) warn(r *kgo.Record, err error) {
 // in addition to the raw bytes, so that produce --json can still write the same record.
 func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
 	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
-		var j recordJSON
+		var j records.JSON
 		if showsKeys {
 			j.KeyJSON, j.KeySchema, err = s.decode(r, r.Key)
 		}
@@ -87,7 +88,7 @@ func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), s
 		case j.KeyJSON == nil && j.ValueJSON == nil:
 			return write(b, r)
 		case s.e.output == "json":
-			all := newRecordJSON(r)
+			all := records.NewJSON(r)
 			all.KeyJSON, all.KeySchema, all.ValueJSON, all.ValueSchema = j.KeyJSON, j.KeySchema, j.ValueJSON, j.ValueSchema
 			line, err := json.Marshal(all)
 			return append(append(b, line...), '\n'), err
@@ -166,7 +167,7 @@ func (w *schemaWriter) encode(r *kgo.Record) (err error) {
 }
 
 // takeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
-func (w *schemaWriter) takeJSON(r *kgo.Record, j *recordJSON) error {
+func (w *schemaWriter) takeJSON(r *kgo.Record, j *records.JSON) error {
 	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
 		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")
 	}

@@ -1,0 +1,134 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Offset is the offset that a group has committed in a partition of a topic.
+type Offset struct {
+	Group     string `json:"group"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Metadata  string `json:"metadata,omitempty"` // Kafka Streams, for one, keeps its stream time here
+}
+
+// committedOffsets returns the offsets of all groups in a topic. Callers read them before the records, so that a group may
+// read a record twice in the target, but never skips one.
+func (c *Cluster) committedOffsets(ctx context.Context, topic string) (offsets []Offset, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	groups, err := c.admin().ListGroups(ctx)
+	if err != nil {
+		return nil, failed(err, "cannot list groups")
+	}
+	for group, answer := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
+		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
+			return nil, failed(answer.Err, "cannot read the offsets of group %s", group)
+		}
+		for _, o := range answer.Fetched[topic] {
+			if o.Err != nil {
+				return nil, failed(o.Err, "cannot read the offset of group %s in %s-%d", group, topic, o.Partition)
+			}
+			if o.At >= 0 {
+				offsets = append(offsets, Offset{group, o.Partition, o.At, o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, func(a, b Offset) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Partition, b.Partition))
+	})
+	return offsets, nil
+}
+
+// checkGroups returns an error if a group whose offsets are to be committed has members.
+func (c *Cluster) checkGroups(ctx context.Context, t *Topic) error {
+	if len(t.Offsets) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	groups, err := c.admin().ListGroups(ctx)
+	for _, o := range t.Offsets {
+		if g, known := groups[o.Group]; known && g.State != "Empty" && g.State != "Dead" && g.State != "" {
+			return &Error{What: "cannot set offsets in " + t.Name, Why: "group " + o.Group + " has members", Advice: "Stop the group's consumers first."}
+		}
+	}
+	return failed(err, "cannot list groups")
+}
+
+// commit commits offsets, and returns for how many groups it has done so.
+func (c *Cluster) commit(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
+	byGroup := map[string]kadm.Offsets{}
+	for _, o := range offsets {
+		all := byGroup[o.Group]
+		all.Add(kadm.Offset{Topic: topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata})
+		byGroup[o.Group] = all
+	}
+	var errs []error
+	for group, all := range byGroup {
+		limited, cancel := context.WithTimeout(ctx, c.Timeout)
+		err := c.admin().CommitAllOffsets(limited, group, all)
+		cancel()
+		if err == nil {
+			groups++
+		}
+		errs = append(errs, failed(err, "cannot commit the offsets of group %s in %s", group, topic))
+	}
+	return groups, errors.Join(errs...)
+}
+
+// Groups returns the number of groups that have offsets in the topic.
+func (t *Topic) Groups() int {
+	groups := map[string]bool{}
+	for _, o := range t.Offsets {
+		groups[o.Group] = true
+	}
+	return len(groups)
+}
+
+// offsetMap translates committed offsets of the source into positions among the records that are transferred: a group
+// resumes at the first such record at or after its offset.
+type offsetMap struct {
+	waiting map[int32][]Offset // by partition, in the order of offsets: those above all records so far
+	seen    map[int32]int64    // by partition: the number of records so far
+	passed  []Offset           // Offset is the number of records before the position
+}
+
+func newOffsetMap(offsets []Offset) *offsetMap {
+	m := &offsetMap{waiting: map[int32][]Offset{}, seen: map[int32]int64{}}
+	for _, o := range slices.SortedFunc(slices.Values(offsets), func(a, b Offset) int { return cmp.Compare(a.Offset, b.Offset) }) {
+		m.waiting[o.Partition] = append(m.waiting[o.Partition], o)
+	}
+	return m
+}
+
+// add takes the source offset of the next record of a partition, and returns the number of records before it.
+func (m *offsetMap) add(partition int32, offset int64) (index int64) {
+	index = m.seen[partition]
+	m.seen[partition]++
+	for len(m.waiting[partition]) > 0 && m.waiting[partition][0].Offset <= offset {
+		o := m.waiting[partition][0]
+		o.Offset = index
+		m.passed = append(m.passed, o)
+		m.waiting[partition] = m.waiting[partition][1:]
+	}
+	return index
+}
+
+// positions returns all offsets as numbers of records. A group that has read everything is behind the last record.
+func (m *offsetMap) positions() []Offset {
+	all := slices.Clone(m.passed)
+	for partition, waiting := range m.waiting {
+		for _, o := range waiting {
+			o.Offset = m.seen[partition]
+			all = append(all, o)
+		}
+	}
+	return all
+}

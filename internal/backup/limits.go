@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/internal/records"
+)
+
+const maxMessageBytes = "max.message.bytes"
+
+// limit is a setting of a topic that can refuse records which the source accepted: they are older now, and they may have
+// been compressed then.
+type limit struct {
+	key        string
+	defaultKey string // the setting of brokers that is its default
+	needed     int64  // the least value that admits all records
+	raised     int64  // a value that admits them, and that is the same in each run
+}
+
+func (s *summary) limits(now time.Time) []limit {
+	const (
+		noLimit = 1 << 62
+		// A record gets older while the transfer runs.
+		runTimeMs = 24 * 60 * 60 * 1000
+	)
+	age := now.UnixMilli() - s.oldest + runTimeMs
+	lead := s.newest - now.UnixMilli()
+	return []limit{
+		{maxMessageBytes, "message.max.bytes", int64(s.batchBytes), int64(max(s.batchBytes, 1<<20) + 1)},
+		{"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", age, noLimit},
+		{"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", lead, noLimit},
+		{"message.timestamp.difference.max.ms", "log.message.timestamp.difference.max.ms", max(age, lead), noLimit},
+	}
+}
+
+// raiseLimits sets t.raised to the settings that a new topic has only while its records are written. An existing topic keeps
+// its settings, so too low a limit is an error. If it has a raised value, an interrupted restore has left that there.
+func (t *transfer) raiseLimits(defaults map[string]string) error {
+	t.raised = map[string]string{}
+	if t.summary.batchBytes > records.MaxBatchBytes {
+		return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("a record has %d bytes, more than a request can have", t.summary.batchBytes)}
+	}
+	if t.summary.records == 0 {
+		return nil
+	}
+	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
+	for _, l := range t.summary.limits(time.Now()) {
+		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
+		if err != nil || l.key != maxMessageBytes && t.keepsNoTimestamps() {
+			continue // the target has no such limit
+		}
+		if coming, err := strconv.ParseInt(defaults[l.defaultKey], 10, 64); err == nil && t.Settings[l.key] == "" && value != l.raised {
+			value = min(value, coming)
+			t.settings[l.key] = strconv.FormatInt(value, 10)
+		}
+		switch {
+		case !t.exists && value < l.needed, t.exists && t.onExisting == resumeExisting && value == l.raised:
+			t.raised[l.key] = strconv.FormatInt(l.raised, 10)
+		case value < l.needed && t.report().Present < t.summary.records:
+			return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has %s=%d in the target, and the records need %d", l.key, value, l.needed),
+				Advice: "Raise the setting for this time, or delete the topic there."}
+		}
+	}
+	return nil
+}
+
+// keepsNoTimestamps reports whether the topic in the target replaces the timestamps of records.
+func (t *transfer) keepsNoTimestamps() bool {
+	return t.settings["message.timestamp.type"] == "LogAppendTime"
+}
+
+// batchLimit returns the size of the largest batch that the topic accepts while it is written.
+func (t *transfer) batchLimit() int32 {
+	const least = 512 // the client library accepts no less
+	size, err := strconv.Atoi(cmp.Or(t.raised[maxMessageBytes], t.settings[maxMessageBytes]))
+	if err != nil {
+		return records.DefaultBatchBytes
+	}
+	return int32(min(max(size, least), records.MaxBatchBytes))
+}
+
+// resetLimits gives the raised settings the values that they have in the source.
+func (t *transfer) resetLimits(ctx context.Context, target *Cluster) error {
+	var changes []kadm.AlterConfig
+	for key := range t.raised {
+		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
+		if value, ok := t.Settings[key]; ok {
+			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+		}
+		changes = append(changes, change)
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
+	defer cancel()
+	results, err := target.admin().AlterTopicConfigs(ctx, changes, t.Name)
+	return alterError(results, err, t.Name)
+}

@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Report says what a [Plan] is to do, or what it has done.
+type Report struct {
+	Topics        []TopicReport `json:"topics"`
+	Schemas       []Schema      `json:"schemas"` // the versions that the target's registry lacks
+	ClusterConfig               // the ACLs that the target lacks, and all quotas and settings
+	Warnings      []string      `json:"-"`
+}
+
+// TopicReport is the part of a [Report] about one topic, by its name in the target.
+type TopicReport struct {
+	Topic       string      `json:"topic"`
+	Partitions  int32       `json:"partitions"`
+	Created     bool        `json:"created"`
+	WithRecords bool        `json:"withRecords"`       // false if the backup has only the topic's settings
+	Records     int64       `json:"records"`           // after Execute, only those that the target has acknowledged
+	Present     int64       `json:"present,omitempty"` // records that an earlier restore has written; not in Records
+	Groups      int         `json:"groups"`            // groups whose offsets are set
+	Masks       []MaskCount `json:"masks,omitempty"`
+}
+
+// Plan is a restore or a copy that has passed its checks. Its Report says what [Plan.Execute] is to do.
+type Plan struct {
+	Report
+	target    *Cluster
+	transfers []*transfer
+}
+
+// add checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
+func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool) error {
+	there, err := p.target.metadata(ctx)
+	if err != nil {
+		return err
+	}
+	// The registry's own topic brings all schemas with their ids. It goes first, for topics that validate their records.
+	if i := slices.IndexFunc(transfers, func(t *transfer) bool { return t.Name == metadata.SchemasTopic }); i >= 0 {
+		transfers = slices.Concat(transfers[i:i+1], transfers[:i], transfers[i+1:])
+		keepSchemas = keepSchemas && transfers[0].summary.records == 0
+	}
+	p.Topics = []TopicReport{}
+	for _, t := range transfers {
+		if err := t.check(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
+			return err
+		}
+		if keepSchemas {
+			if err := p.addSchemas(ctx, t); err != nil {
+				return err
+			}
+		}
+		report := t.report()
+		report.Created = !t.exists
+		report.Records = t.summary.records - report.Present
+		report.Groups = t.Groups()
+		p.Topics = append(p.Topics, report)
+	}
+	p.transfers = transfers
+	return nil
+}
+
+func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
+	ids := t.summary.ids.sorted()
+	missing, err := p.target.missingSchemas(ctx, &t.Topic, ids)
+	if err != nil {
+		return err
+	}
+	for _, s := range missing {
+		if !slices.ContainsFunc(p.Schemas, func(other Schema) bool { return other.subjectVersion() == s.subjectVersion() }) {
+			p.Schemas = append(p.Schemas, s)
+		}
+	}
+	if lacking := withoutSchema(ids, t.Schemas); len(lacking) > 0 {
+		p.Warnings = append(p.Warnings, lackingSchemaWarning(t.Name, lacking[0]))
+	}
+	return nil
+}
+
+// Execute changes the target cluster, and may be called once. The report says what it has done, also with an error, and has
+// only the warnings that are new.
+//
+// Schemas come first, because the registry can refuse an id that no check could see. ACLs come before the records, so that
+// these are never unprotected.
+func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
+	done.Topics = []TopicReport{}
+	if err := p.target.importSchemas(ctx, p.Schemas); err != nil {
+		return done, err
+	}
+	done.Schemas = p.Schemas
+	if err := p.target.createACLs(ctx, p.ACLs); err != nil {
+		return done, err
+	}
+	done.ACLs = p.ACLs
+	if err := p.target.setQuotas(ctx, p.Quotas, false); err != nil {
+		return done, err
+	}
+	done.Quotas = p.Quotas
+	if err := p.target.setDefaults(ctx, p.Settings, false); err != nil {
+		return done, err
+	}
+	done.ClusterConfig = p.ClusterConfig
+	for _, t := range p.transfers {
+		report, isInterleaved, err := t.execute(ctx, p.target)
+		done.Topics = append(done.Topics, report)
+		if isInterleaved {
+			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers have written to %s at the same time; "+
+				"groups resume no later than the first such record, and may read records twice", t.Name))
+		}
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}

@@ -1,0 +1,329 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+)
+
+// Schema is one version of a subject in a schema registry.
+type Schema struct {
+	Subject string    `json:"subject"`
+	Version int       `json:"version"`
+	ID      int       `json:"id"`
+	Deleted bool      `json:"deleted,omitempty"` // soft-deleted: records can still have its id
+	Content sr.Schema `json:"content"`
+}
+
+func (s *Schema) subjectVersion() sr.SubjectVersion {
+	return sr.SubjectVersion{Subject: s.Subject, Version: s.Version}
+}
+
+// references returns the versions that the schema refers to. A subject that names no context is in that of the schema.
+func (s *Schema) references() (all []sr.SubjectVersion) {
+	for _, r := range s.Content.References {
+		if contextOf(r.Subject) == "" {
+			r.Subject = contextOf(s.Subject) + r.Subject
+		}
+		all = append(all, sr.SubjectVersion{Subject: strings.TrimPrefix(r.Subject, ":.:"), Version: r.Version})
+	}
+	return all
+}
+
+// contextOf returns the prefix of a subject that names its context, such as ":.dev:", or "" if there is none.
+func contextOf(subject string) string {
+	if !strings.HasPrefix(subject, ":.") {
+		return ""
+	}
+	return subject[:strings.IndexByte(subject[1:], ':')+2]
+}
+
+// maxSchemaIDs bounds the different ids that are noted for the keys of a topic, and for its values. Binary data that only
+// looks like an id, such as a number in eight bytes, can have any number of them.
+const maxSchemaIDs = 1000
+
+// schemaIDs is the schema ids with which keys (index 0) and values (index 1) begin.
+type schemaIDs [2]map[int]bool
+
+// add notes the ids of a record, and reports whether one of them is new.
+func (s *schemaIDs) add(r *kgo.Record) (isNew bool) {
+	for i, data := range [2][]byte{r.Key, r.Value} {
+		if id, ok := serde.ID(data); ok && !s[i][id] && len(s[i]) < maxSchemaIDs {
+			if s[i] == nil {
+				s[i] = map[int]bool{}
+			}
+			s[i][id] = true
+			isNew = true
+		}
+	}
+	return isNew
+}
+
+func (s *schemaIDs) sorted() []int {
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(s[0])), maps.Keys(s[1]))
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// withoutSchema returns the ids that none of the schemas has in the default context.
+func withoutSchema(ids []int, schemas []Schema) []int {
+	known := map[int]bool{}
+	for _, s := range schemas {
+		if contextOf(s.Subject) == "" {
+			known[s.ID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(ids), func(id int) bool { return known[id] })
+}
+
+func lackingSchemaWarning(topic string, id int) string {
+	return fmt.Sprintf("records of %s seem to have the schema id %d, but its schema was not found in the source's registry; "+
+		"in another cluster the id can come to mean another schema (name the registry, or add --no-schemas if the data has none)", topic, id)
+}
+
+func hasStatus(err error, statuses ...int) bool {
+	refusal, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && slices.Contains(statuses, refusal.StatusCode)
+}
+
+// exportSchemas returns the schemas of a topic whose records have the given ids: all versions of its two subjects, a version
+// for each other id, and all that these refer to. Ids that the registry does not know or show are left out.
+func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []int) ([]Schema, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	e := &exporter{source: c, seen: map[sr.SubjectVersion]bool{}}
+	registry, err := c.Registry()
+	if e.registry = registry; registry != nil {
+		err = e.addTopic(ctx, topic, ids)
+	}
+	if err != nil {
+		return nil, &Error{What: "cannot read the schemas of " + topic, Err: err, Advice: "Name the registry, or leave the schemas out with --no-schemas."}
+	}
+	return e.schemas, nil
+}
+
+// exporter collects schemas, each after those that it refers to.
+type exporter struct {
+	source   *Cluster
+	registry *sr.Client
+	seen     map[sr.SubjectVersion]bool
+	schemas  []Schema
+}
+
+func (e *exporter) addTopic(ctx context.Context, topic string, ids []int) error {
+	for _, subject := range []string{topic + "-key", topic + "-value"} {
+		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
+		versions, err := e.registry.SubjectVersions(sr.WithParams(limited, sr.ShowDeleted), subject)
+		cancel()
+		if err != nil && !hasStatus(err, http.StatusNotFound) {
+			return err
+		}
+		for _, version := range versions {
+			if err := e.add(ctx, sr.SubjectVersion{Subject: subject, Version: version}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, id := range withoutSchema(ids, e.schemas) {
+		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
+		versions, err := e.registry.SchemaVersionsByID(sr.WithParams(limited, sr.ShowDeleted), id)
+		cancel()
+		if err == nil && len(versions) > 0 {
+			err = e.add(ctx, versions[0])
+		}
+		if err != nil && !(len(versions) == 0 && hasStatus(err, http.StatusNotFound, http.StatusForbidden)) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *exporter) add(ctx context.Context, v sr.SubjectVersion) error {
+	if e.seen[v] {
+		return nil
+	}
+	e.seen[v] = true
+	limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
+	defer cancel()
+	found, err := e.registry.SchemaByVersion(limited, v.Subject, v.Version)
+	isDeleted := hasStatus(err, http.StatusNotFound)
+	if isDeleted {
+		found, err = e.registry.SchemaByVersion(sr.WithParams(limited, sr.ShowDeleted), v.Subject, v.Version)
+	}
+	if err != nil {
+		return err
+	}
+	s := Schema{Subject: v.Subject, Version: v.Version, ID: found.ID, Deleted: isDeleted, Content: found.Schema}
+	for _, r := range s.references() {
+		if err := e.add(ctx, r); err != nil {
+			return err
+		}
+	}
+	e.schemas = append(e.schemas, s)
+	return nil
+}
+
+// renameSubjects returns the schemas for a topic that gets another name. Its subjects follow the name, because rights and
+// validation do. A version that another schema refers to also stays under its old subject.
+func renameSubjects(schemas []Schema, from, to string) (renamed []Schema) {
+	referenced := map[sr.SubjectVersion]bool{}
+	for _, s := range schemas {
+		for _, r := range s.references() {
+			referenced[r] = true
+		}
+	}
+	for _, s := range schemas {
+		if s.Subject == from+"-key" || s.Subject == from+"-value" {
+			if referenced[s.subjectVersion()] {
+				renamed = append(renamed, s)
+			}
+			s.Subject = to + s.Subject[len(from):]
+		}
+		renamed = append(renamed, s)
+	}
+	return renamed
+}
+
+const schemaConflictAdvice = "Use a cluster whose registry is empty or has the same ids. --no-schemas writes the records anyway; they can then be read with a wrong schema."
+
+// missingSchemas returns the schemas of a topic that the cluster's registry lacks. It returns an error if one of them cannot
+// keep its id there, or if the registry knows an id in the records for which the topic brings no schema.
+func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (missing []Schema, err error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	what := "cannot keep the schema ids of " + t.Name
+	registry, err := c.Registry()
+	switch {
+	case err != nil:
+		return nil, &Error{What: what, Err: err, Advice: "Name the target's registry, or leave the schemas out with --no-schemas."}
+	case registry == nil && len(t.Schemas) > 0:
+		return nil, &Error{What: what, Why: "the target cluster has no schema registry",
+			Advice: "Switch it on with barnabas.http.listeners, name another registry, or leave the schemas out with --no-schemas."}
+	case registry == nil:
+		return nil, nil
+	}
+	for _, id := range withoutSchema(ids, t.Schemas) {
+		limited, cancel := context.WithTimeout(ctx, c.Timeout)
+		_, err := registry.SchemaByID(limited, id)
+		cancel()
+		if err == nil {
+			why := fmt.Sprintf("its records seem to have the id %d, whose schema is not known, and the target's registry has a schema with that id", id)
+			return nil, &Error{What: what, Why: why, Advice: "If it is the right schema, or the data has none, add --no-schemas."}
+		}
+		if !hasStatus(err, http.StatusNotFound) {
+			return nil, &Error{What: what, Err: err, Advice: schemaConflictAdvice}
+		}
+	}
+	for _, s := range t.Schemas {
+		limited, cancel := context.WithTimeout(ctx, c.Timeout)
+		exists, err := checkImport(limited, registry, &s)
+		cancel()
+		if err != nil {
+			return nil, &Error{What: what, Err: err, Advice: schemaConflictAdvice}
+		}
+		if !exists {
+			missing = append(missing, s)
+		}
+	}
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	return missing, c.checkMayAlter(ctx, what)
+}
+
+// checkImport reports whether a registry has a version already. It returns an error if the version or its id means something
+// else there. Callers check the versions that s refers to as well, so equal references mean equal schemas.
+func checkImport(ctx context.Context, registry *sr.Client, s *Schema) (exists bool, err error) {
+	withDeleted := sr.WithParams(ctx, sr.ShowDeleted)
+	version, err := registry.SchemaByVersion(withDeleted, s.Subject, s.Version)
+	if exists = err == nil; !exists && !hasStatus(err, http.StatusNotFound) {
+		return false, err
+	}
+	if exists && version.ID != s.ID {
+		return false, fmt.Errorf("version %d of %s has the id %d in the source, and %d in the target", s.Version, s.Subject, s.ID, version.ID)
+	}
+	there, err := registry.SchemaByID(serde.InContextOf(ctx, s.Subject), s.ID)
+	if err != nil && !hasStatus(err, http.StatusNotFound) {
+		return false, err
+	}
+	if err == nil && (there.Schema != s.Content.Schema || there.Type != s.Content.Type || !slices.Equal(there.References, s.Content.References)) {
+		// A registry may have stored the same schema with another text. It then finds the schema under its subject.
+		if found, err := registry.LookupSchema(withDeleted, s.Subject, s.Content); err != nil || found.ID != s.ID {
+			return false, fmt.Errorf("the id %d of %s belongs to another schema in the target", s.ID, s.Subject)
+		}
+	}
+	if exists {
+		return true, nil
+	}
+	mode := registry.Mode(sr.WithParams(ctx, sr.DefaultToGlobal), s.Subject)[0]
+	if mode.Err == nil && mode.Mode != sr.ModeReadWrite && mode.Mode != sr.ModeImport {
+		return false, fmt.Errorf("the subject %s is in the mode %v in the target", s.Subject, mode.Mode)
+	}
+	return false, mode.Err
+}
+
+// importSchemas registers schemas with their ids and versions. The registry refuses an id that has been taken since the check.
+func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
+	if len(schemas) == 0 {
+		return nil
+	}
+	registry, err := c.Registry()
+	if err != nil {
+		return err
+	}
+	for _, s := range schemas {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := c.importSchema(ctx, registry, &s); err != nil {
+			return &Error{What: fmt.Sprintf("cannot import version %d of %s with the id %d, so no record was written", s.Version, s.Subject, s.ID), Err: err}
+		}
+	}
+	// A deleted version cannot be referred to, so deletions come last, and those of referring schemas first.
+	for _, s := range slices.Backward(schemas) {
+		if !s.Deleted {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, c.Timeout)
+		err := registry.DeleteSchema(limited, s.Subject, s.Version, sr.SoftDelete)
+		cancel()
+		if err != nil {
+			return failed(err, "cannot mark version %d of %s as deleted", s.Version, s.Subject)
+		}
+	}
+	return nil
+}
+
+// importSchema puts the subject in the mode IMPORT for one request. An interrupt does not end it, because producers cannot
+// register schemas in that mode.
+func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Schema) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 4*c.Timeout)
+	defer cancel()
+	before := registry.Mode(ctx, s.Subject)[0]
+	if before.Err != nil && !hasStatus(before.Err, http.StatusNotFound) {
+		return before.Err
+	}
+	if err := registry.SetMode(sr.WithParams(ctx, sr.Force), sr.ModeImport, s.Subject)[0].Err; err != nil {
+		return err
+	}
+	id, err := registry.RegisterSchema(ctx, s.Subject, s.Content, s.ID, s.Version)
+	if err == nil && id != s.ID {
+		err = fmt.Errorf("the registry has given it the id %d", id)
+	}
+	if before.Err != nil { // the subject had no mode of its own
+		return cmp.Or(err, registry.ResetMode(ctx, s.Subject)[0].Err)
+	}
+	return cmp.Or(err, registry.SetMode(sr.WithParams(ctx, sr.Force), before.Mode, s.Subject)[0].Err)
+}

@@ -1,0 +1,300 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	fetchBytes     = 16 << 20
+	partitionBytes = 1 << 20
+	retryPause     = 100 * time.Millisecond
+)
+
+// Range is the offsets from Start up to End, without End, of one partition.
+type Range struct {
+	Topic      string
+	Partition  int32
+	Start, End int64
+}
+
+// ReadOptions are the options of [Read].
+type ReadOptions struct {
+	Committed bool          // leave out the records of aborted transactions; no range may end above the last stable offset
+	FixedEnd  bool          // never read beyond the end of a range, although keys of a compacted topic may then be missing
+	Timeout   time.Duration // fail after this time without progress in any partition
+}
+
+// ReadError says that a partition was not read to its end.
+type ReadError struct {
+	Topic     string
+	Partition int32
+	Err       error
+}
+
+func (e *ReadError) Error() string {
+	return fmt.Sprintf("cannot read %s-%d to its end: %v", e.Topic, e.Partition, e.Err)
+}
+
+func (e *ReadError) Unwrap() error { return e.Err }
+
+var errTruncated = errors.New("the partition has lost records that were read already, by an unclean election")
+
+// Read passes the records of the ranges to each, in order within a partition, without control records. It returns nil only
+// if it has read all ranges. Otherwise it returns a [ReadError], the error of each, or that of ctx. A partition may be in
+// only one range.
+//
+// Compaction can remove a record of the range before Read comes to it, in favour of a newer one beyond the end. So when a
+// response lacks offsets, the end of the range moves to the end of the partition in that response, which is above every
+// record that compaction has used. Each key that the partition has all the time is therefore read. Read ends when it has
+// caught up, or has reached records that are not compacted yet.
+//
+// Read sends Fetch requests itself. The library's consumer does not tell whether an empty poll means a leader with errors,
+// a quota, or offsets without records.
+func Read(ctx context.Context, client *kgo.Client, ranges []Range, options ReadOptions, each func([]*kgo.Record) error) error {
+	r := &reader{client: client, options: options, each: each}
+	for _, one := range ranges {
+		if one.Start < one.End {
+			r.unread = append(r.unread, &cursor{Range: one, leader: -1, epoch: -1})
+		}
+	}
+	for progressed := time.Now(); len(r.unread) > 0; {
+		moved, err := r.round(ctx)
+		switch {
+		case err != nil:
+			return err
+		case moved:
+			progressed = time.Now()
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case time.Since(progressed) >= options.Timeout:
+			return r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded))
+		default:
+			time.Sleep(retryPause)
+		}
+	}
+	return nil
+}
+
+// cursor is the unread part of a range: Start is the next offset to fetch.
+type cursor struct {
+	Range
+	topicID kadm.TopicID // set once, so that a new topic of the same name is an error
+	leader  int32        // -1 if it has to be looked up
+	epoch   int32        // leader epoch of the offset before Start; -1 if unknown
+	err     error        // why the last fetch failed, or nil
+}
+
+func (c *cursor) failure(err error) error { return &ReadError{c.Topic, c.Partition, err} }
+
+// retry notes an error that may pass, and returns nil. It returns any other error.
+func (c *cursor) retry(err error) error {
+	if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable && code != kerr.FencedLeaderEpoch {
+		return c.failure(err)
+	}
+	c.err = err
+	c.leader = -1
+	return nil
+}
+
+// reader is one call of Read.
+type reader struct {
+	client  *kgo.Client
+	options ReadOptions
+	each    func([]*kgo.Record) error
+	unread  []*cursor
+}
+
+// round sends one fetch to each leader, and reports whether any partition has advanced.
+func (r *reader) round(ctx context.Context) (moved bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, r.options.Timeout)
+	defer cancel()
+	if err := r.findLeaders(limited); err != nil {
+		return false, err
+	}
+	byLeader := map[int32][]*cursor{}
+	for _, c := range r.unread {
+		if c.leader >= 0 {
+			byLeader[c.leader] = append(byLeader[c.leader], c)
+		}
+	}
+	leaders := slices.Sorted(maps.Keys(byLeader))
+	responses := make([]*kmsg.FetchResponse, len(leaders))
+	errs := make([]error, len(leaders))
+	var wg sync.WaitGroup
+	for i, leader := range leaders {
+		wg.Go(func() {
+			responses[i], errs[i] = r.request(byLeader[leader]).RequestWith(limited, r.client.Broker(int(leader)))
+		})
+	}
+	wg.Wait()
+	for i, leader := range leaders {
+		advanced, err := r.takeResponse(byLeader[leader], responses[i], errs[i])
+		if err != nil {
+			return false, err
+		}
+		moved = moved || advanced
+	}
+	r.unread = slices.DeleteFunc(r.unread, func(c *cursor) bool { return c.Start >= c.End })
+	return moved, nil
+}
+
+func (r *reader) findLeaders(ctx context.Context) error {
+	topics := map[string]bool{}
+	for _, c := range r.unread {
+		if c.leader < 0 {
+			topics[c.Topic] = true
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	m, err := kadm.NewClient(r.client).Metadata(ctx, slices.Collect(maps.Keys(topics))...)
+	for _, c := range r.unread {
+		if c.leader >= 0 {
+			continue
+		}
+		topic := m.Topics[c.Topic]
+		if p, ok := topic.Partitions[c.Partition]; ok && p.Leader >= 0 {
+			c.leader = p.Leader
+			c.topicID = cmp.Or(c.topicID, topic.ID)
+		} else if err := c.retry(cmp.Or(err, topic.Err, error(kerr.LeaderNotAvailable))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// request returns a fetch without a session. The cursors of a topic are adjacent if the ranges were.
+func (r *reader) request(cursors []*cursor) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.MaxBytes = fetchBytes
+	if r.options.Committed {
+		req.IsolationLevel = 1
+	}
+	for i, c := range cursors {
+		if i == 0 || cursors[i-1].Topic != c.Topic {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.Topic, TopicID: c.topicID})
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition = c.Partition
+		p.FetchOffset = c.Start
+		p.LastFetchedEpoch = c.epoch
+		p.PartitionMaxBytes = partitionBytes
+		topic := &req.Topics[len(req.Topics)-1]
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	return req
+}
+
+// takeResponse advances the cursors of one leader by its response, or by the error of its request.
+func (r *reader) takeResponse(cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
+	type key struct {
+		topic     string
+		topicID   kadm.TopicID // from v13 on, a response has the id instead of the name
+		partition int32
+	}
+	answers := map[key]*kmsg.FetchResponseTopicPartition{}
+	mayWithhold := false // a quota or the size limit may be the reason why a partition has no data
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+		mayWithhold = resp.ThrottleMillis > 0
+		for _, t := range resp.Topics {
+			for i, p := range t.Partitions {
+				answers[key{t.Topic, t.TopicID, p.Partition}] = &t.Partitions[i]
+				mayWithhold = mayWithhold || len(p.RecordBatches) > 0
+			}
+		}
+	}
+	for _, c := range cursors {
+		p := cmp.Or(answers[key{topic: c.Topic, partition: c.Partition}], answers[key{topicID: c.topicID, partition: c.Partition}])
+		before := c.Start
+		var fatal error
+		switch {
+		case err != nil || p == nil:
+			fatal = c.retry(err)
+		case p.ErrorCode != 0:
+			fatal = c.retry(kerr.ErrorForCode(p.ErrorCode))
+		case p.DivergingEpoch.EndOffset >= 0:
+			fatal = c.failure(errTruncated)
+		case len(p.RecordBatches) > 0:
+			fatal = r.takeBatches(c, p)
+		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
+			c.Start = c.End
+		}
+		if fatal != nil {
+			return false, fatal
+		}
+		moved = moved || c.Start > before
+	}
+	return moved, nil
+}
+
+// readableEnd returns the offset up to which the partition could be read at the time of a response.
+func (r *reader) readableEnd(p *kmsg.FetchResponseTopicPartition) int64 {
+	if r.options.Committed && p.LastStableOffset >= 0 {
+		return p.LastStableOffset
+	}
+	return p.HighWatermark
+}
+
+// takeBatches passes on the records of one partition of a response, and advances its cursor.
+func (r *reader) takeBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+	options := kgo.ProcessFetchPartitionOpts{Topic: c.Topic, Partition: c.Partition, Offset: c.Start}
+	if r.options.Committed {
+		options.IsolationLevel = kgo.ReadCommitted()
+	}
+	read, next := kgo.ProcessFetchPartition(options, p, kgo.DefaultDecompressor(), nil)
+	if read.Err != nil {
+		return c.failure(read.Err)
+	}
+	if !r.options.FixedEnd && int64(len(read.Records)) < next-c.Start && lacksOffsets(p.RecordBatches, c.Start) {
+		c.End = max(c.End, r.readableEnd(p))
+	}
+	c.Start = max(c.Start, next)
+	c.err = nil
+	c.epoch = -1
+	if n := len(read.Records); n > 0 && read.Records[n-1].Offset == next-1 {
+		c.epoch = read.Records[n-1].LeaderEpoch
+	}
+	wanted := slices.DeleteFunc(read.Records, func(record *kgo.Record) bool { return record.Offset >= c.End })
+	if len(wanted) == 0 {
+		return nil
+	}
+	return r.each(wanted)
+}
+
+// lacksOffsets reports whether compaction has removed records from batches that were fetched from an offset. The headers
+// also count markers and aborted records, which a client does not get. Message sets have no such headers, and give true.
+func lacksOffsets(batches []byte, from int64) bool {
+	for {
+		_, magic, size, err := protocol.PeekBatch(batches)
+		if err != nil || size > len(batches) {
+			return false // a response can end with a part of a batch
+		}
+		if magic < 2 {
+			return true
+		}
+		b, err := protocol.ParseRecordBatch(batches[:size])
+		if err != nil || b.BaseOffset > from || b.RecordCount <= b.LastOffsetDelta {
+			return true
+		}
+		from = b.NextOffset()
+		batches = batches[size:]
+	}
+}
