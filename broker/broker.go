@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,8 +16,10 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/cluster"
 	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/broker/incident"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/loggers"
@@ -87,6 +90,10 @@ type Broker struct {
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	processor  processorMeter
+	drift      *drift.Monitor
+	incidents  *incident.Watch
+
+	comparing sync.WaitGroup // counts the goroutine that runs drift
 
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see Behind
@@ -178,7 +185,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.node = node.New(b.Context, node.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Features: SupportedFeatures(),
 		Endpoints: b.endpoints, Ready: b.Ready})
 	b.admin = cluster.New(b.Context, cluster.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
-		Tokens: b.security.Tokens(), MoveReplica: b.node.MoveReplica, WaitLoaded: b.waitForCoordinator})
+		Tokens: b.security.Tokens(), MoveReplica: b.node.MoveReplica, WaitLoaded: b.waitForCoordinator, Reports: b.reports})
+	b.drift = b.newDriftMonitor()
+	b.incidents = b.newWatch()
 	defer func() {
 		if err != nil {
 			b.Close(ctx)
@@ -279,6 +288,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.Sockets.Serve()
 	b.http.serve()
 	b.recorder.Start(b.Done)
+	b.comparing.Go(func() { b.drift.Run(b.Done) })
 	b.ready.Store(true)
 	return b, nil
 }
@@ -319,6 +329,7 @@ func (b *Broker) groupConfig() group.Config {
 		OffsetMetadataMaxBytes:        c.Group.OffsetMetadataMaxBytes,
 		OffsetsCommitTimeout:          c.Group.OffsetsCommitTimeout,
 		OffsetsRetention:              c.Group.OffsetsRetention,
+		OffsetsRetentionFloor:         func() time.Duration { return b.drift.Report().Floor.Offsets },
 		OffsetsRetentionCheckInterval: c.Group.OffsetsRetentionCheckInterval,
 		OffsetsTopicCodec:             protocol.Codec(c.Group.OffsetsTopicCompressionCodec),
 		Topics:                        func() group.Topics { return group.AllTopics(b.Context) },
@@ -354,6 +365,7 @@ func (b *Broker) CheckSecurity(next *config.Config) error { return b.security.Ch
 func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	b.noteDeletedTopics(d)
 	b.applyBrokerConfig(d, image)
+	b.drift.Apply(d, image)
 	b.telemetry.Apply(d, image)
 	first := d.Before.Version() == 0 && !b.ready.Load()
 	b.commandReplicas(d, image)
@@ -589,6 +601,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	}
 	defer b.Audit.Close()
 	b.cancel()
+	b.comparing.Wait()
 	if b.cancelWatch != nil {
 		b.cancelWatch()
 	}

@@ -1,15 +1,49 @@
 package broker
 
 import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/incident"
+	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Incidents returns a new [incident.Watch] for this broker. The caller runs it, and must stop it before closing the
-// broker.
-func (b *Broker) Incidents() *incident.Watch {
+// Incidents returns the [incident.Watch] of this broker. The caller runs it, and must stop it before closing the broker.
+func (b *Broker) Incidents() *incident.Watch { return b.incidents }
+
+// refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
+const refreshPatience = 2 * time.Second
+
+// reports returns the entries of DescribeConfigs that are not settings, if the request asks for them by name: the open
+// incidents, and for other nodes the settings that are otherwise hidden. The caller has checked DescribeConfigs on the
+// cluster.
+func (b *Broker) reports(r *server.Request, names []string) (entries []config.Entry) {
+	if slices.Contains(names, drift.HiddenName) && b.IsBetweenNodes(r.Session, protocol.KeyEnvelope) { // has ClusterAction
+		entries = drift.Hidden(b.Config())
+	}
+	if !slices.Contains(names, incident.ListName) {
+		return entries
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), refreshPatience)
+	defer cancel()
+	b.drift.Refresh(ctx)
+	isHidden := func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed }
+	for _, i := range b.incidents.Open() {
+		if !slices.ContainsFunc(i.Names, isHidden) {
+			entries = append(entries, i.Entry())
+		}
+	}
+	return entries
+}
+
+func (b *Broker) newWatch() *incident.Watch {
 	return incident.New(incident.Sources{
-		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure,
+		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
 		Certificates: func() (all []incident.Certificate) {
 			for _, l := range b.listeners {

@@ -27,7 +27,6 @@ func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
 		case r.Type == metadata.TopicResource:
 			b.Replicas.Configure(settingsOf, r.Name)
 		case r.Type == metadata.BrokerResource && (r.Name == "" || r.Name == b.nodeName()):
-			b.logs.SetDefaultConfig(settingsOf("").Log)
 			b.Replicas.Configure(settingsOf)
 		}
 	}
@@ -36,7 +35,7 @@ func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
 func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replication.TopicSettings {
 	return func(topic string) replication.TopicSettings {
 		values := image.Config(metadata.TopicResource, topic)
-		logConfig := b.Config().Topic(values)
+		logConfig := b.drift.Report().Floor.Apply(b.Config().Topic(values), values)
 		if durable := b.durabilityOf(image, topic); durable != logConfig.Durable {
 			raised := *logConfig // topics without overrides share one configuration
 			raised.Durable = durable

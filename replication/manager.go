@@ -513,6 +513,19 @@ func (m *Manager) Configure(settingsOf func(topic string) TopicSettings, names .
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	m.settingsOf = settingsOf
+	m.configureLocked(names)
+}
+
+// Reconfigure asks the function of the last Apply or Configure for the settings of all topics again. It is for a change
+// that does not come with the metadata: a caller that passed its own function could undo a newer change of a topic.
+func (m *Manager) Reconfigure() {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	m.configureLocked(nil)
+}
+
+// configureLocked is called with m.applying held.
+func (m *Manager) configureLocked(names []string) {
 	m.mu.RLock()
 	var topics []*hostedTopic
 	for _, name := range names {
@@ -527,13 +540,16 @@ func (m *Manager) Configure(settingsOf func(topic string) TopicSettings, names .
 	}
 	m.mu.RUnlock()
 	for _, t := range topics {
-		settings := settingsOf(t.name)
+		settings := m.settingsOf(t.name)
 		for _, p := range t.partitions {
 			if p == nil {
 				continue
 			}
 			if l, err := p.Log(); err == nil {
 				l.SetConfig(settings.Log)
+			}
+			if future := m.opts.Logs.Future(p.TopicPartition); future != nil {
+				future.SetConfig(settings.Log)
 			}
 			p.setMinInSyncReplicas(settings.MinInSyncReplicas)
 			p.syncEarlierRecords()

@@ -118,7 +118,7 @@ func (h *Handlers) describeConfig(r *server.Request, image *metadata.Image, t me
 		if err := h.isThisBroker(name); err != nil {
 			return nil, err
 		}
-		return c.DescribeBroker(keys), nil
+		return append(c.DescribeBroker(keys), h.opts.Reports(r, keys)...), nil
 	case metadata.BrokerLoggerResource:
 		if name == "" {
 			return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Broker id must not be empty")

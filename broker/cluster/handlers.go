@@ -4,9 +4,11 @@ import (
 	"context"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/loggers"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -24,6 +26,8 @@ type Options struct {
 	MoveReplica func(partition protocol.TopicPartition, dir string) error
 	// WaitLoaded blocks until the coordinator of an internal topic has loaded the partitions that this broker leads.
 	WaitLoaded func(ctx context.Context, topic string) error
+	// Reports returns the entries that DescribeConfigs adds to the settings of this broker if they are among the names.
+	Reports func(r *server.Request, names []string) []config.Entry
 }
 
 // Handlers serves the APIs of this package.

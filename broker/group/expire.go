@@ -61,6 +61,9 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 		return nil
 	}
 	retentionMs := c.cfg.OffsetsRetention.Milliseconds()
+	if floor := c.cfg.OffsetsRetentionFloor; floor != nil {
+		retentionMs = max(retentionMs, floor().Milliseconds())
+	}
 	var expired []partitionKey
 	for p, o := range g.offsets {
 		if onlyUnsubscribed && g.isSubscribedTo(p.topic) || g.hasPending(p) {

@@ -101,3 +101,16 @@ func TestOffsetsOfEmptyConsumerGroupsExpireAfterLoads(t *testing.T) {
 		}
 	})
 }
+
+func TestOffsetsAreKeptForTheRetentionOfOtherBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testCoordinator(t, newMemoryStorage(1), Config{OffsetsRetention: time.Hour, OffsetsRetentionFloor: func() time.Duration { return 5 * time.Hour }})
+		wantCode(t, "commit", commitCode(t, commit(t, c, 7, "g", "", -1, "orders", 5)), protocol.None)
+		for _, want := range []int64{5, -1} {
+			time.Sleep(3 * time.Hour)
+			if offset, _, _ := fetch(t, c, 7, "g", "orders", 0, false); offset != want {
+				t.Errorf("the offset is %d, not %d", offset, want)
+			}
+		}
+	})
+}

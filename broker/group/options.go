@@ -48,6 +48,10 @@ type Config struct {
 	// block.
 	Settings func(groupID string) GroupSettings
 
+	// OffsetsRetentionFloor returns the time for which offsets are kept even if OffsetsRetention is shorter. It may be nil,
+	// and must not block.
+	OffsetsRetentionFloor func() time.Duration
+
 	// StreamsDescriptions makes the coordinator ask Streams applications for a description of their topology.
 	StreamsDescriptions bool
 

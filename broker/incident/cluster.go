@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -75,7 +76,7 @@ func findInImage(image *metadata.Image) (found []finding) {
 		found = append(found, f)
 	}
 	if leaderless > 0 {
-		found = append(found, finding{key: "leaderless", over: "All partitions have a leader again",
+		found = append(found, finding{key: "leaderless", names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
 			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its in-sync replicas, on brokers %v", leaderless, topic, partition, waitsFor),
 			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
 				"Only if these replicas are lost for good: `%s`", commandFor("cluster elect --unclean", topic))})

@@ -6,8 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -30,6 +33,8 @@ type Sources struct {
 	Connections  func() server.Pressure
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
+	// Settings returns the last comparison of the brokers' settings. Any goroutine may call it.
+	Settings func() *drift.Report
 	// Lines returns how many lines the process has logged.
 	Lines  func() int64
 	Logger *slog.Logger
@@ -37,10 +42,12 @@ type Sources struct {
 
 // finding is something that is wrong at the time of one check.
 type finding struct {
-	key   string // identifies the incident; successive checks report the same problem under the same key
-	cause string
-	do    string // advice for the operator, including a command to run
-	over  string // the line that is logged when the incident ends
+	key    string // identifies the incident; successive checks report the same problem under the same key
+	cause  string
+	do     string         // advice for the operator, including a command to run
+	over   string         // the line that is logged when the incident ends
+	broker *int32         // see Incident.Broker
+	names  []acl.Resource // the topics and groups that cause and do name
 	// patience is how long the problem must last before it is logged. linger is how long it must be absent before it counts
 	// as over.
 	patience, linger time.Duration
@@ -66,11 +73,12 @@ type ongoing struct {
 	line        int64     // the value of Watch.otherLines when the incident was last logged
 }
 
-// Watch logs incidents. One goroutine at a time may use it.
+// Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may use it.
 type Watch struct {
 	Sources
 	ongoing map[string]*ongoing
-	own     int64 // lines that the watch has logged
+	own     int64                      // lines that the watch has logged
+	open    atomic.Pointer[[]Incident] // as of the last check; nil before the first
 
 	cluster clusterState
 	clock   clockState
@@ -100,7 +108,8 @@ func (w *Watch) Run(ctx context.Context) {
 // Check examines the broker once, and logs the incidents that are new, due for a repeat, or over. The argument now is this
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
-	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()))
+	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()),
+		w.checkSettings())
 	at := now()
 	for _, f := range found {
 		o := w.ongoing[f.key]
@@ -126,6 +135,13 @@ func (w *Watch) Check(now func() time.Time) {
 			o.logged, o.line = at, w.otherLines()
 		}
 	}
+	var open []Incident
+	for _, o := range w.ongoing {
+		if !o.logged.IsZero() {
+			open = append(open, o.incident(o.since))
+		}
+	}
+	w.open.Store(&open)
 }
 
 func (w *Watch) isDue(o *ongoing, now time.Time) bool {

@@ -73,7 +73,7 @@ func (s *clusterState) isCopying(p *clusterPartition) bool {
 // receivers returns the brokers that may get replicas.
 func (s *clusterState) receivers() (ids []int32) {
 	for _, b := range s.Brokers {
-		if b.Live && !slices.Contains(s.Drained, b.ID) {
+		if b.Live && !slices.Contains(s.excluded(), b.ID) {
 			ids = append(ids, b.ID)
 		}
 	}
@@ -98,7 +98,7 @@ func (p *autoPlan) needsPlan(s *clusterState) bool {
 // balance returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
 func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 	if p.needsPlan(s) {
-		plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
+		plan := newReplicaPlan(s.Brokers, s.Partitions, s.excluded()...)
 		plan.balanceReplicas()
 		plan.balanceLeaders()
 		p.moves, p.made, p.brokers = plan.moves(), now, s.receivers()
@@ -132,7 +132,7 @@ func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool
 // directory, by broker. A broker with too little space for a replica is chosen only if no broker has enough; nextMoves does
 // not start such a move.
 func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []replicaMove {
-	plan := newReplicaPlan(s.Brokers, s.Partitions, s.Drained...)
+	plan := newReplicaPlan(s.Brokers, s.Partitions, s.excluded()...)
 	_, copying, held := s.usage()
 	plan.fits = func(t *clusterPartition, id int32) bool {
 		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && leavesAFifth(room[id], held[id], copying[id]+plan.gets[id]+t.Size)

@@ -75,6 +75,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 		if err != nil {
 			return err
 		}
+		s.warnOfSettings(e.stderr)
 		sizes, room, err := a.replicaSizes(ctx)
 		if err != nil {
 			return err

@@ -270,6 +270,8 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 			case "node.id":
 				id, _ := strconv.ParseInt(p.Value, 10, 32)
 				n.ID = int32(id)
+			case "broker.rack":
+				n.Rack = p.Value
 			case "advertised.listeners": // the listener for clients comes first
 				first, _, _ := strings.Cut(p.Value, ",")
 				n.Port, _ = strconv.Atoi(first[strings.LastIndexByte(first, ':')+1:])
@@ -360,6 +362,11 @@ func (w *planWriter) show(e *env) error {
 	steps := w.steps()
 	if w.size == 2 {
 		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+	}
+	hasRack := func(n plannedNode) bool { return n.Rack != "" }
+	if rackless := slices.DeleteFunc(slices.Clone(w.nodes), hasRack); len(rackless) > 0 && len(rackless) < len(w.nodes) {
+		fmt.Fprintf(e.stderr, "barnabas: warning: some nodes have a rack, but not %s, so all replicas of a partition can be placed in one rack; "+
+			"add broker.rack to their %s, and plan further nodes with --racks\n", addressesOf(rackless), nodeFile)
 	}
 	result := struct {
 		Dir   string        `json:"dir"`

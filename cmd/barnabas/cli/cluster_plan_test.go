@@ -211,3 +211,13 @@ func contents(t *testing.T, dir string) map[string]string {
 	}
 	return texts
 }
+
+func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	if out := plan(t, 0, "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {
+		t.Error(out)
+	}
+	if out := plan(t, 0, "--out", dir, "--hosts", "d"); !strings.Contains(out, "warning: some nodes have a rack, but not d:9092,") {
+		t.Error(out)
+	}
+}

@@ -343,7 +343,7 @@ func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
 			return nil, s.unknownBroker(id)
 		}
 	}
-	p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.Drained)...)
+	p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.excluded())...)
 	if len(p.brokers) == 0 {
 		return nil, &failure{what: cannotDrain(ids), why: "no other broker is available", do: "Add a broker first."}
 	}
@@ -406,7 +406,7 @@ func clusterBalanceCommand() *command {
 					if len(excluded) > 0 && !leaders {
 						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", numbers(excluded))
 					}
-					p := newReplicaPlan(s.Brokers, s.Partitions, excluded...)
+					p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(excluded, s.differing())...)
 					before := p.ledLoad()
 					if !leaders {
 						p.balanceReplicas()

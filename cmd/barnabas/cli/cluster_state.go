@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/incident"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,7 +22,8 @@ type clusterState struct {
 	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
 	// authorized.
 	DrainedKnown bool
-	Thin         []string // sentences about internal topics with too few replicas; see findThin
+	Thin         []string            // sentences about internal topics with too few replicas; see findThin
+	Incidents    []incident.Incident // what the brokers report; see admin.incidents
 
 	index map[partitionName]int // position of each partition in Partitions
 }
@@ -99,6 +101,7 @@ func (a *admin) state(ctx context.Context) (*clusterState, error) {
 	if s.Drained, s.DrainedKnown, err = a.drained(ctx, newest); err != nil {
 		return nil, err
 	}
+	s.Incidents = a.incidents(ctx, s.Brokers)
 	s.index = map[partitionName]int{}
 	for i := range s.Partitions {
 		s.index[partitionName{s.Partitions[i].Topic, s.Partitions[i].Partition}] = i

@@ -98,7 +98,10 @@ func (s *clusterState) status() clusterStatus {
 	out.Problems = underMin.appendTo(out.Problems, "fewer replicas in sync than min.insync.replicas")
 	out.Problems = behind.appendTo(out.Problems, "replicas that are not in sync")
 	out.Problems = append(out.Problems, s.Thin...)
-	out.lasting = len(s.Thin)
+	for _, i := range s.Incidents {
+		out.Problems = append(out.Problems, describeIncident(i))
+	}
+	out.lasting = len(s.Thin) + len(s.Incidents)
 	out.Healthy = len(out.Problems) == 0
 	return out
 }

@@ -60,6 +60,7 @@ func Examine(ctx context.Context, o Options) *Report {
 		}
 	}
 	x.controllers(ctx)
+	x.settings(ctx)
 	x.httpListeners(ctx)
 	x.adminPort(ctx)
 	x.acls()

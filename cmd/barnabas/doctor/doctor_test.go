@@ -29,6 +29,9 @@ func healthy() System {
 	}
 	s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{}, errors.New("refused") }
 	s.Connect = func(context.Context, *interbroker.Dialer, string) error { return nil }
+	s.ConnectBroker = func(context.Context, *interbroker.Dialer, string) (*interbroker.Conn, error) {
+		return nil, errors.New("refused")
+	}
 	s.Free = func(string) (uint64, uint64, error) { return 1 << 40, 1 << 41, nil }
 	s.MaxFiles = func() (uint64, error) { return 1 << 20, nil }
 	s.HostName = func(context.Context) string { return "broker.example.com" }

@@ -24,7 +24,9 @@ type System struct {
 	Probe func(ctx context.Context, address string) (probe.Result, error)
 	// Connect logs in at the controller listener of another node.
 	Connect func(ctx context.Context, dialer *interbroker.Dialer, address string) error
-	Stat    func(path string) (fs.FileInfo, error)
+	// ConnectBroker logs in at the inter-broker listener of a broker.
+	ConnectBroker func(ctx context.Context, dialer *interbroker.Dialer, address string) (*interbroker.Conn, error)
+	Stat          func(path string) (fs.FileInfo, error)
 	// Writable reports whether this process may write to a directory that exists.
 	Writable func(dir string) bool
 	// Free returns the free and total space of the file system that holds a directory.
@@ -49,6 +51,9 @@ func RealSystem() System {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		},
 		Probe: probe.Ask, Connect: connect, Stat: os.Stat, Writable: platform.Writable,
+		ConnectBroker: func(ctx context.Context, dialer *interbroker.Dialer, address string) (*interbroker.Conn, error) {
+			return dialer.Connect(ctx, address)
+		},
 		Free: func(dir string) (uint64, uint64, error) {
 			total, usable, err := platform.DiskSpace(dir)
 			return uint64(usable), uint64(total), err

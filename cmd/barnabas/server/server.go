@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/loggers"
 	wire "github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
@@ -111,8 +112,10 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 			return nil, err
 		}
 	}
+	// A log keeps everything until the metadata says which settings its topic has. The wait for a controller can be long.
+	untilKnown := drift.KeepAll().Apply(c.Topic(nil), nil)
 	s.logs, err = log.OpenManager(ctx, log.ManagerOptions{
-		Dirs: b.LogDirs, NodeID: id, IdentifyLater: true, Config: c.Topic(nil), Logger: named("log"),
+		Dirs: b.LogDirs, NodeID: id, IdentifyLater: true, Config: untilKnown, Logger: named("log"),
 		ProducerState: s.producerState, ZooKeeper: b.ZooKeeper.Connect != "", FS: opts.FS, Now: opts.Clock.Now,
 		OnDirFailure: func(_ string, err error, left int) {
 			if left == 0 {

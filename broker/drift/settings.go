@@ -1,0 +1,243 @@
+package drift
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The keys that decide how long records and committed offsets are kept.
+const (
+	keyAge           = "log.retention.ms" // stands for log.retention.minutes and log.retention.hours too
+	keyBytes         = "log.retention.bytes"
+	keyPolicy        = "log.cleanup.policy"
+	keyTombstones    = "log.cleaner.delete.retention.ms"
+	keyCompactionLag = "log.cleaner.min.compaction.lag.ms"
+	keyOffsets       = "offsets.retention.minutes"
+)
+
+// brokerKeys are compared as they are. So are the keys of hiddenKeys, and those of listenerKeys for each listener.
+var brokerKeys = []string{
+	// What is kept.
+	keyBytes, keyPolicy, keyTombstones, keyCompactionLag, keyOffsets, "log.message.timestamp.type",
+	"transactional.id.expiration.ms", "producer.id.expiration.ms", "delete.topic.enable",
+	"min.insync.replicas", "unclean.leader.election.enable", "barnabas.durable",
+	// Who gets in, and what is recorded of it.
+	"security.profile", "barnabas.acl.dry.run", "barnabas.acl.principal.groups", "barnabas.schemas.subject.topics",
+	"barnabas.audit.topic", "barnabas.audit.fail.closed", "barnabas.delegation.token.hide.hmac",
+}
+
+// switchKeys are compared only by whether they are set: a secret, a path on the broker's machine, and a class that has
+// another name with ZooKeeper than with KRaft.
+var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file", "authorizer.class.name"}
+
+// hiddenKeys are no secrets, but DescribeConfigs lists them only if they are set, and without a value, as Apache Kafka
+// does. Barnabas gives their values to other brokers; see [HiddenName].
+var hiddenKeys = []string{"super.users", "allow.everyone.if.no.acl.found"}
+
+// listenerKeys are compared for each listener whose security protocol contains the map's key.
+var listenerKeys = map[string][]string{
+	"":    {"barnabas.anonymous.principal", "barnabas.address.principals"},
+	"SSL": {"ssl.client.auth", "ssl.principal.mapping.rules", "barnabas.tls.optional.enable"},
+	"SASL": {"sasl.enabled.mechanisms", "sasl.kerberos.principal.to.local.rules", "sasl.oauthbearer.expected.issuer",
+		"sasl.oauthbearer.expected.audience", "sasl.oauthbearer.sub.claim.name", "barnabas.oauthbearer.unsecured.allowed",
+		"barnabas.sasl.anonymous.enable", "barnabas.su.enable"},
+}
+
+// unorderedKeys are the lists in which the order means nothing, each with its separator.
+var unorderedKeys = map[string]string{keyPolicy: ",", "super.users": ";", "sasl.enabled.mechanisms": ",", "sasl.oauthbearer.expected.audience": ","}
+
+// HiddenName is the name by which a broker asks DescribeConfigs for the entries of [Hidden]. It is not a setting. Brokers
+// of Apache Kafka return nothing for it.
+const HiddenName = "barnabas.hidden.settings"
+
+// Hidden returns the entries, with values, of the compared settings that DescribeConfigs otherwise hides.
+func Hidden(c *config.Config) (entries []config.Entry) {
+	for _, key := range hiddenKeys {
+		s, _ := c.Setting(key)
+		entries = append(entries, config.Entry{Name: key, Value: &s.Value, Source: s.Source, ReadOnly: true})
+	}
+	return entries
+}
+
+// Settings are the compared settings of one broker, by key. A key is absent if the broker does not have it or hides its
+// value; such a key is not compared.
+type Settings map[string]Value
+
+// Value is the effective value of one setting.
+type Value struct {
+	Text    string // in a normal form: two values have the same effect if their texts are equal
+	Written string // as the broker has it, such as "log.retention.hours=720"; for a hidden key it is empty
+	Source  kmsg.ConfigSource
+}
+
+// Of returns the settings of a broker with the configuration c.
+func Of(c *config.Config) Settings { return fromEntries(append(c.DescribeBroker(nil), Hidden(c)...)) }
+
+// Ask asks a broker for its settings. The connection needs DescribeConfigs on the cluster.
+func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (Settings, error) {
+	entries, err := Describe(ctx, broker, strconv.Itoa(int(id)))
+	if err != nil {
+		return nil, err
+	}
+	hidden, err := Describe(ctx, broker, strconv.Itoa(int(id)), HiddenName)
+	if err != nil {
+		return nil, err
+	}
+	return fromEntries(append(entries, hidden...)), nil
+}
+
+// Describe sends DescribeConfigs for one broker resource: a broker's id, or "" for the values that are set for the
+// cluster. Without keys it asks for all.
+func Describe(ctx context.Context, broker kmsg.Requestor, name string, keys ...string) ([]config.Entry, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.SetVersion(4)
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: keys}}
+	resp, err := req.RequestWith(ctx, broker)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(resp.Resources) != 1:
+		return nil, fmt.Errorf("DescribeConfigs answered for %d resources instead of one", len(resp.Resources))
+	case resp.Resources[0].ErrorCode != 0:
+		return nil, protocol.ErrorCode(resp.Resources[0].ErrorCode)
+	}
+	return resp.Resources[0].Configs, nil
+}
+
+// described holds the entries of a DescribeConfigs response, by name.
+type described map[string]config.Entry
+
+// fromEntries picks the compared settings. Of two entries with one name, the later one counts.
+func fromEntries(entries []config.Entry) Settings {
+	d := described{}
+	for _, key := range hiddenKeys { // not listed means not set
+		d[key] = config.Entry{Name: key, Value: &config.Lookup(config.ScopeBroker, key).Default, Source: kmsg.ConfigSourceDefaultConfig}
+	}
+	for _, e := range entries {
+		d[e.Name] = e
+	}
+	s := Settings{}
+	for _, key := range slices.Concat(brokerKeys, hiddenKeys) {
+		if v, ok := d.value(key, key); ok {
+			s[key] = v
+		}
+	}
+	for _, key := range switchKeys {
+		if e, ok := d[key]; ok {
+			text := "not set"
+			if e.IsSensitive && e.Source != kmsg.ConfigSourceDefaultConfig || d.text(key) != "" {
+				text = "set"
+			}
+			s[key] = Value{Text: text, Written: key + " " + text, Source: e.Source}
+		}
+	}
+	if v, ok := d.age(); ok {
+		s[keyAge] = v
+	}
+	d.addListeners(s)
+	return s
+}
+
+// text returns the value of an entry, or "" if it has none.
+func (d described) text(name string) string {
+	if v := d[name].Value; v != nil {
+		return strings.TrimSpace(*v)
+	}
+	return ""
+}
+
+// value returns the value of the entry with the given name, which is key or key with a listener's prefix.
+func (d described) value(name, key string) (Value, bool) {
+	e, ok := d[name]
+	if !ok || e.IsSensitive {
+		return Value{}, false
+	}
+	v := Value{Text: d.text(name), Source: e.Source}
+	if !slices.Contains(hiddenKeys, key) {
+		v.Written = fmt.Sprintf("%s=%.200s", name, v.Text)
+	}
+	if separator, ok := unorderedKeys[key]; ok {
+		v.Text = sortedList(v.Text, separator)
+	}
+	if key == keyBytes && strings.HasPrefix(v.Text, "-") {
+		v.Text = "-1"
+	}
+	if k := config.Lookup(config.ScopeBroker, key); k != nil && k.Type == kmsg.ConfigTypeBoolean {
+		v.Text = strings.ToLower(v.Text)
+	}
+	return v, true
+}
+
+func sortedList(list, separator string) string {
+	var items []string
+	for item := range strings.SplitSeq(list, separator) {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	slices.Sort(items)
+	return strings.Join(slices.Compact(items), separator)
+}
+
+// age returns the retention time in milliseconds, or -1 if it is unlimited. The first of its three keys that has a value
+// decides.
+func (d described) age() (Value, bool) {
+	for _, unit := range []struct {
+		key string
+		ms  int64
+	}{{keyAge, 1}, {"log.retention.minutes", 60_000}, {"log.retention.hours", 3_600_000}} {
+		v, _ := d.value(unit.key, unit.key)
+		n, err := strconv.ParseInt(v.Text, 10, 64)
+		if err != nil {
+			continue
+		}
+		v.Text = "-1"
+		if n >= 0 && n < math.MaxInt64/unit.ms {
+			v.Text = strconv.FormatInt(n*unit.ms, 10)
+		}
+		return v, true
+	}
+	return Value{}, false
+}
+
+// addListeners adds the settings of each listener under its prefix. A listener that only one of two brokers has is thus not
+// compared.
+func (d described) addListeners(s Settings) {
+	protocols := map[string]string{}
+	for _, pair := range config.SplitCSV(strings.ToUpper(d.text("listener.security.protocol.map"))) {
+		name, security, _ := strings.Cut(pair, ":")
+		protocols[strings.TrimSpace(name)] = strings.TrimSpace(security)
+	}
+	for _, address := range config.SplitCSV(strings.ToUpper(d.text("listeners"))) {
+		name, _, _ := strings.Cut(address, "://")
+		security, ok := protocols[name]
+		if !ok {
+			continue
+		}
+		prefix := "listener.name." + strings.ToLower(name) + "."
+		s[prefix+"security.protocol"] = Value{Text: security, Written: fmt.Sprintf("listener.security.protocol.map with %.200s:%.20s", name, security)}
+		for part, keys := range listenerKeys {
+			if !strings.Contains(security, part) {
+				continue
+			}
+			for _, key := range keys {
+				spellings := []string{prefix + "oauthbearer." + key, prefix + key, key}
+				first := slices.IndexFunc(spellings, func(name string) bool { return d[name].Name != "" })
+				if first < 0 {
+					continue
+				}
+				if v, ok := d.value(spellings[first], key); ok {
+					s[prefix+key] = v
+				}
+			}
+		}
+	}
+}
