@@ -187,7 +187,6 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.admin = cluster.New(b.Context, cluster.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
 		Tokens: b.security.Tokens(), MoveReplica: b.node.MoveReplica, WaitLoaded: b.waitForCoordinator, Reports: b.reports})
 	b.drift = b.newDriftMonitor()
-	b.incidents = b.newWatch()
 	defer func() {
 		if err != nil {
 			b.Close(ctx)
@@ -223,6 +222,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{Config: transactionConfig(opts.Config.Broker()), Logger: opts.Loggers.Logger("txn", opts.Logger.Handler()),
 		Peers: b.peers, Groups: b.groups, GroupHandlers: b.groupAPIs, BrokerEpoch: b.node.Epoch, EnsureTopic: b.admin.EnsureTopic,
 		StateDurability: func() log.Durability { return b.durabilityOf(b.Image(), txn.StateTopic) }})
+	b.incidents = b.newWatch()
 	follow := opts.Config.Broker().Replication
 	b.Replicas = replication.NewManager(replication.Options{
 		BrokerID: opts.NodeID, Logs: opts.Logs, Logger: opts.Loggers.Logger("replication", opts.Logger.Handler()),

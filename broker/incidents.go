@@ -45,6 +45,7 @@ func (b *Broker) newWatch() *incident.Watch {
 	return incident.New(incident.Sources{
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
+		OpenTransactions: b.transactions.OpenTransactions, FindHanging: b.transactions.FindHanging,
 		Certificates: func() (all []incident.Certificate) {
 			for _, l := range b.listeners {
 				for _, e := range l.security.Expiries() {

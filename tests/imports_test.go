@@ -37,7 +37,7 @@ var allowed = map[string][]string{
 	"broker/group":               {"broker/clock", "broker/coordinator", "broker/internaltopic", "broker/audit", "broker/pattern", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/coordinator":         {"broker/clock", "protocol"},
 	"broker/clock":               {},
-	"broker/incident":            {"broker/config", "broker/drift", "broker/server", "log", "metadata", "acl"},
+	"broker/incident":            {"broker/config", "broker/drift", "broker/txn/hanging", "broker/server", "log", "metadata", "acl"},
 	"broker/drift":               {"broker/config", "log", "metadata", "protocol"},
 	"broker/places":              {},
 	"broker/quota":               {"broker/places", "metadata", "auth"},
@@ -63,7 +63,8 @@ var allowed = map[string][]string{
 	"broker/peers":               {"broker/config", "broker/interbroker", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/internaltopic":       {"broker/coordinator", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
 	"broker/sharestate":          {"broker/coordinator", "broker/share/locks", "protocol"},
-	"broker/txn":                 {"broker/clock", "broker/coordinator", "broker/group", "broker/internaltopic", "broker/pattern", "broker/peers", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
+	"broker/txn":                 {"broker/txn/hanging", "broker/clock", "broker/coordinator", "broker/group", "broker/internaltopic", "broker/pattern", "broker/peers", "broker/request", "broker/server", "replication", "log", "metadata", "auth", "acl", "protocol"},
+	"broker/txn/hanging":         {"broker/coordinator", "protocol"},
 	"broker/security":            {"broker/audit", "broker/clock", "broker/config", "acl", "auth", "metadata", "protocol"},
 	"broker/telemetry":           {"broker/config", "metadata", "protocol"},
 

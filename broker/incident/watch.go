@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -35,6 +36,10 @@ type Sources struct {
 	Positions func() []Position
 	// Settings returns the last comparison of the brokers' settings. Any goroutine may call it.
 	Settings func() *drift.Report
+	// OpenTransactions returns the open transactions of the partitions that this broker leads. FindHanging asks the
+	// coordinators about some of them, and may wait for other brokers.
+	OpenTransactions func() []hanging.Transaction
+	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
 	// Lines returns how many lines the process has logged.
 	Lines  func() int64
 	Logger *slog.Logger
@@ -84,6 +89,8 @@ type Watch struct {
 	clock   clockState
 	flood   floodState
 	readers readerState
+
+	transactions transactionState
 }
 
 // New returns a watch that has seen nothing yet.
@@ -109,7 +116,7 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()),
-		w.checkSettings())
+		w.checkSettings(), w.checkTransactions(now()))
 	at := now()
 	for _, f := range found {
 		o := w.ongoing[f.key]

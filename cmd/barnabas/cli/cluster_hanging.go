@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// hangingOptions are the flags of `cluster hanging-transactions`.
+type hangingOptions struct {
+	commit, abort, execute bool
+	producer               int64 // -1 for all
+}
+
+// hangingRow is a hanging transaction in the output.
+type hangingRow struct {
+	hanging.Found
+	Outcome string `json:"outcome,omitempty"` // commit or abort, if one was chosen
+	Ended   bool   `json:"ended"`
+}
+
+func clusterHangingCommand() *command {
+	o := hangingOptions{producer: -1}
+	return &command{
+		name: "hanging-transactions", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Find transactions that no coordinator will end, and commit or abort them",
+		detail: `
+A hanging transaction stops readers of committed records (KIP-664). The command asks all coordinators first, and never
+ends a transaction that one of them has open. The cluster does not know which outcome is right: --commit shows the records
+to readers, and --abort hides them for good. Without --execute it only shows what it would do. It needs Read on the topics,
+Describe on __transaction_state and on all transactional ids, and for --execute Alter on the cluster.`,
+		complete: []string{"topic"},
+		flags: func(f *flagSet) {
+			f.int64(&o.producer, "producer", 0, "ID", "only the transactions of this producer id")
+			f.bool(&o.commit, "commit", 0, "commit them: readers of committed records get their records")
+			f.bool(&o.abort, "abort", 0, "abort them: readers of committed records never get their records")
+			f.bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		},
+		run: func(e *env, topics []string) error {
+			switch ends := o.commit || o.abort; {
+			case o.commit && o.abort:
+				return badUsage("--commit and --abort exclude each other")
+			case o.execute && !ends:
+				return badUsage("--execute requires --commit or --abort")
+			case ends && len(topics) == 0:
+				return badUsage("--commit and --abort need the topics whose transactions they end")
+			}
+			return e.asking(func(ctx context.Context, a *admin) error { return o.run(ctx, a, topics) })
+		},
+	}
+}
+
+func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) error {
+	set, err := a.partitionsOrAll(ctx, topics)
+	if err != nil {
+		return err
+	}
+	candidates, err := a.openTransactions(ctx, set)
+	if err != nil {
+		return err
+	}
+	if o.producer >= 0 {
+		candidates = slices.DeleteFunc(candidates, func(t hanging.Transaction) bool { return t.ProducerID != o.producer })
+	}
+	found, err := a.findHanging(ctx, candidates)
+	if err != nil {
+		return err
+	}
+	rows := []hangingRow{}
+	var errs []error
+	for _, f := range found {
+		row := hangingRow{Found: f}
+		if o.commit {
+			row.Outcome = "commit"
+		} else if o.abort {
+			row.Outcome = "abort"
+		}
+		if o.execute {
+			err := a.endHanging(ctx, f.Transaction, o.commit)
+			row.Ended, errs = err == nil, append(errs, err)
+		}
+		rows = append(rows, row)
+	}
+	shown := a.env.show(rows, func(w io.Writer) error { return o.write(w, rows) })
+	return errors.Join(append(errs, shown)...)
+}
+
+func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
+	if len(rows) == 0 {
+		_, err := fmt.Fprintln(w, "no transaction hangs")
+		return err
+	}
+	t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">OPEN FROM", "LAST WRITE", "TRANSACTIONAL ID", "ITS LAST STATE", "OUTCOME")
+	for _, r := range rows {
+		outcome := textOrDash(r.Outcome)
+		if r.Ended {
+			outcome += ": done"
+		}
+		t.row(r.Topic, number(r.Partition), number(r.ProducerID), number(r.StartOffset), timestamp(r.LastTimestamp), textOrDash(r.TransactionalID), textOrDash(r.State), outcome)
+	}
+	if err := t.writeTo(w); err != nil || o.execute {
+		return err
+	}
+	next := "add --execute to end them"
+	if first := rows[0]; first.Outcome == "" {
+		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction", first.Partition, first.StartOffset, first.Topic)
+	}
+	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", printable(next))
+	return err
+}
+
+// partitionsOrAll is like partitionsOf, but returns the partitions of all topics, internal ones too, if none is named.
+func (a *admin) partitionsOrAll(ctx context.Context, specs []string) (kadm.TopicsSet, error) {
+	if len(specs) > 0 {
+		return a.partitionsOf(ctx, specs)
+	}
+	m, err := a.topics(ctx)
+	return m.Topics.TopicsSet(), err
+}
+
+// openTransactions asks the leaders of the partitions which transactions are open.
+func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open []hanging.Transaction, err error) {
+	if len(set) == 0 {
+		return nil, nil
+	}
+	described, err := a.DescribeProducers(ctx, set)
+	if err != nil {
+		return nil, failed(err, "cannot describe producers")
+	}
+	for _, p := range described.SortedPartitions() {
+		if p.Err != nil {
+			return nil, failed(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
+		}
+		for _, d := range p.ActiveProducers.Sorted() {
+			if d.CurrentTxnStartOffset >= 0 {
+				open = append(open, hanging.Transaction{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+					CoordinatorEpoch: d.CoordinatorEpoch, StartOffset: d.CurrentTxnStartOffset, LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp})
+			}
+		}
+	}
+	return open, nil
+}
+
+// findHanging asks the coordinators which of the candidates hang.
+func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transaction) ([]hanging.Found, error) {
+	if len(candidates) == 0 {
+		return nil, nil
+	}
+	const what = "cannot check the transactions with their coordinators"
+	set := kadm.TopicsSet{}
+	for _, t := range candidates {
+		set.Add(t.Topic, t.Partition)
+	}
+	c := hanging.Cluster{
+		Open: func(ctx context.Context) ([]hanging.Transaction, error) { return a.openTransactions(ctx, set) },
+		Request: func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
+			return a.broker(int(broker)).RetriableRequest(ctx, req)
+		},
+	}
+	m, err := a.Metadata(ctx, metadata.TransactionStateTopic)
+	if err != nil {
+		return nil, failed(err, what)
+	}
+	states := m.Topics[metadata.TransactionStateTopic]
+	if states.Err != nil && !errors.Is(states.Err, kerr.UnknownTopicOrPartition) { // without the topic there is no coordinator
+		return nil, failed(states.Err, what)
+	}
+	for _, p := range states.Partitions.Sorted() {
+		c.Coordinators = append(c.Coordinators, p.Leader)
+	}
+	found, err := hanging.Find(ctx, c, candidates)
+	if errors.Is(err, protocol.ErrTransactionalIDAuthorizationFailed) {
+		return nil, &failure{what: what, why: "this user may not describe all transactional ids", do: "Allow Describe on the transactional id '*'."}
+	} else if err != nil {
+		return nil, failed(err, what)
+	}
+	return found, nil
+}
+
+// endHanging writes the marker of a hanging transaction. A marker ends whatever its producer has open in the partition, and
+// Kafka has no conditional marker. So the transaction is checked once more just before.
+func (a *admin) endHanging(ctx context.Context, t hanging.Transaction, commit bool) error {
+	what := fmt.Sprintf("cannot end the transaction of producer %d in %s-%d", t.ProducerID, t.Topic, t.Partition)
+	if still, err := a.findHanging(ctx, []hanging.Transaction{t}); err != nil {
+		return err
+	} else if len(still) == 0 {
+		return &failure{what: what, why: "it has changed since it was found", do: "Run the command again."}
+	}
+	marker := kmsg.NewWriteTxnMarkersRequestMarker()
+	marker.ProducerID, marker.ProducerEpoch = t.ProducerID, t.ProducerEpoch
+	marker.Committed = commit
+	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0) // a higher epoch would fence the real coordinator
+	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Topic, Partitions: []int32{t.Partition}}}
+	resp, err := request[*kmsg.WriteTxnMarkersResponse](ctx, a, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
+	if err != nil {
+		return failed(err, "%s", what)
+	}
+	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
+		return &failure{what: what, why: "the broker's answer is not about this partition"}
+	}
+	return refused(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
+}
