@@ -15,7 +15,7 @@ func TestAccessTokenIsALoginByHTTP(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER", "barnabas.http.listeners=HTTP://127.0.0.1:0",
 		"listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
 		"sasl.oauthbearer.expected.issuer=https://issuer", "sasl.oauthbearer.expected.audience=kafka", "sasl.oauthbearer.jwks.endpoint.url="+i.keys(),
-		"sasl.oauthbearer.clock.skew.seconds=0", "connection.failed.authentication.delay.ms=0")...)
+		"sasl.oauthbearer.clock.skew.seconds=300", "connection.failed.authentication.delay.ms=0")...)
 	client := &http.Client{Transport: &http.Transport{MaxConnsPerHost: 1}} // a connection remembers its last login
 	defer client.CloseIdleConnections()
 	status := func(header string) int {
@@ -43,6 +43,7 @@ func TestAccessTokenIsALoginByHTTP(t *testing.T) {
 		{"a user without rights", "bearer " + i.token("bob", "kafka", time.Hour), 403},
 		{"another audience", "Bearer " + i.token("alice", "other", time.Hour), 401},
 		{"expired", "Bearer " + i.token("alice", "kafka", -time.Hour), 401},
+		{"expired by less than the clock skew", "Bearer " + i.token("alice", "kafka", -2*time.Second), 401},
 		{"another issuer's key", "Bearer " + newIssuer(t).token("alice", "kafka", time.Hour), 401},
 		{"no token", "Bearer", 401},
 		{"another scheme", "Token " + i.token("alice", "kafka", time.Hour), 401},

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -32,9 +31,6 @@ func (b *Broker) applyToSecurity(d *metadata.Delta, image *metadata.Image) {
 	b.applyToQuotas(d, image)
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
-	}
-	for _, c := range d.ScramCredentials {
-		b.http.endSessions(auth.User(c.User))
 	}
 	if b.ACLs != nil {
 		ApplyACLs(b.ACLs, d.ACLsAdded, d.ACLsRemoved)

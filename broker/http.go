@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
@@ -156,13 +155,6 @@ func (l *httpListeners) registry(logger *slog.Logger) *registry.Handler {
 func (l *httpListeners) serve() {
 	for _, s := range l.servers {
 		s.Serve()
-	}
-}
-
-// endSessions logs a user out of the console, because the user's password has been changed or deleted.
-func (l *httpListeners) endSessions(who auth.Principal) {
-	for _, s := range l.servers {
-		s.EndSessions(who)
 	}
 }
 

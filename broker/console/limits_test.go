@@ -108,3 +108,32 @@ func TestRequestSizesAreLimited(t *testing.T) {
 		}
 	}
 }
+
+// The client declares a large upload and waits for "100 Continue", which the server sends when a page reads the body.
+func TestMultipartBodyIsNeverRead(t *testing.T) {
+	b := brokertest.Start(t, secured()...)
+	_, port, _ := net.SplitHostPort(b.Broker().HTTPAddress("CONSOLE"))
+	session := fmt.Sprintf("Cookie: barnabas-%s=%s\r\n", port, logIn(t, b, "alice", "secret").cookie())
+	for _, tt := range []struct {
+		request, cookie string
+		status          int
+	}{
+		{"GET /login", "", 200},
+		{"HEAD /topics", "", 401},
+		{"POST /login", "", 403},
+		{"GET /groups", session, 200},
+		{"POST /new-topic", session, 403},
+	} {
+		c := dial(t, b)
+		fmt.Fprintf(c, "%s HTTP/1.1\r\nHost: localhost\r\n%sContent-Type: multipart/form-data; boundary=b\r\n", tt.request, tt.cookie)
+		io.WriteString(c, "Content-Length: 40000000\r\nExpect: 100-continue\r\n\r\n")
+		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
+		if err != nil {
+			t.Fatalf("%s: %v", tt.request, err)
+		}
+		if resp.StatusCode != tt.status {
+			t.Errorf("%s: status %d, want %d", tt.request, resp.StatusCode, tt.status)
+		}
+		c.Close()
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 func (p *person) cookie() string {
@@ -86,6 +88,31 @@ func TestNewPasswordEndsSessions(t *testing.T) {
 	bob.get("/")
 	bob.wants("another user", 200)
 	logIn(t, b, "dora", "fifth")
+}
+
+// Some logins are in progress at the moment of the deletion.
+func TestSessionEndsWhenUserIsDeleted(t *testing.T) {
+	b := brokertest.Start(t, secured("sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "barnabas.scram.users=SCRAM-SHA-256=[name=dora,password=fourth]",
+		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
+	people := []*person{logIn(t, b, "dora", "fourth")}
+	var logins sync.WaitGroup
+	for range 7 {
+		p := visitor(t, b)
+		p.get("/login")
+		people = append(people, p)
+	}
+	for _, p := range people[1:] {
+		logins.Go(func() { p.post("/login", "user", "dora", "password", "fourth") })
+	}
+	results, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA256}}, nil)
+	logins.Wait()
+	if err != nil || results[0].Err != nil {
+		t.Fatal(err, results)
+	}
+	for _, p := range people {
+		p.get("/")
+		p.wants("a deleted user", http.StatusUnauthorized)
+	}
 }
 
 // The users of PLAIN are in a setting, which can change while the broker runs.
@@ -216,5 +243,8 @@ func TestCookieGoesOverTLSAlone(t *testing.T) {
 	cookies := resp.Cookies()
 	if len(cookies) != 1 || !cookies[0].Secure || !cookies[0].HttpOnly || cookies[0].SameSite != http.SameSiteLaxMode || !strings.HasPrefix(cookies[0].Name, "__Host-") {
 		t.Errorf("the cookies are %v", cookies)
+	}
+	if got := resp.Header.Get("Strict-Transport-Security"); got != "max-age=31536000" {
+		t.Errorf("Strict-Transport-Security is %q", got)
 	}
 }

@@ -17,18 +17,15 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
-// loginLifetime is how long a connection remembers a successful login. HTTP clients send the password with every
-// request, and checking it takes milliseconds.
-const loginLifetime = 5 * time.Minute
-
-// login is the last login of a connection.
+// login is the last login of a connection. HTTP clients send the password with every request, and checking it takes
+// milliseconds. So the connection remembers the result for as long as it is valid.
 type login struct {
+	security.Login
 	credentials [sha256.Size]byte // digest of the Authorization header of that login
-	principal   auth.Principal
-	until       time.Time
-	known       bool // a login by certificate, or the lack of a login, has been recorded for this connection
+	known       bool              // a login by certificate, or the lack of a login, has been recorded for this connection
 }
 
 func (s *Server) digest(header string) (d [sha256.Size]byte) {
@@ -120,35 +117,27 @@ func (s *Server) credentials() string {
 
 // byHeader authenticates a request by its Authorization header.
 func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
-	given, now := s.digest(header), s.opts.Context.Clock.Now()
-	renews := c.login.credentials == given
-	if renews && now.Before(c.login.until) {
-		return c.login.principal, true
+	given := s.digest(header)
+	if c.login.credentials == given && c.login.IsValid() {
+		return c.login.Principal, true
 	}
 	c.login = login{}
-	next := login{credentials: given, until: now.Add(loginLifetime)}
+	next := login{credentials: given}
 	var failure *refusal
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
 		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
-		// A connection that has already logged in with these credentials is exempt from the limit. Otherwise failed logins
-		// by other clients on its network could lock it out.
-		if wait > 0 && !renews {
+		if wait > 0 {
 			s.failed(c, "Basic", errTooManyGuesses)
 			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 			return auth.Principal{}, false
 		}
-		if next.principal, failure = s.checkPassword(r, c, "Basic", user, password); failure == nil {
+		if next.Login, failure = s.checkPassword(r, c, "Basic", user, password); failure == nil {
 			succeeded(time.Now())
 		}
 	} else if strings.EqualFold(scheme, "Bearer") && s.opts.Tokens != nil {
-		var who *auth.Identity
-		if who, failure = s.checkToken(r, c, "Bearer", token); failure == nil {
-			if next.principal = who.Principal; who.ExpiresAt.Before(next.until) {
-				next.until = who.ExpiresAt
-			}
-		}
+		next.Login, failure = s.checkToken(r, c, "Bearer", token)
 	} else {
 		s.challenge(w, "this server does not accept this kind of Authorization header: log in with "+s.credentials())
 		return auth.Principal{}, false
@@ -156,7 +145,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	switch {
 	case failure == nil:
 		c.login = next
-		return next.principal, true
+		return next.Principal, true
 	case failure.status == http.StatusUnauthorized:
 		w.Header().Set("Connection", "close")
 		s.challenge(w, failure.message)
@@ -178,26 +167,26 @@ func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 // checkPassword checks a name and a password, and records the login. A password that cannot be checked at the moment also
 // counts as a failed login, because the response may reveal that it is wrong: the correct password may be cached, and would
 // then have been accepted without any hashing.
-func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (auth.Principal, *refusal) {
+func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (security.Login, *refusal) {
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
 		if temporary {
 			s.failed(c, mechanism, err)
-			return auth.Principal{}, &refusal{http.StatusServiceUnavailable, "the password cannot be checked now", true}
+			return who, &refusal{http.StatusServiceUnavailable, "the password cannot be checked now", true}
 		}
 		s.failedSlowly(r, c, mechanism, err)
-		return auth.Principal{}, &refusal{http.StatusUnauthorized, "the name or the password is wrong", false}
+		return who, &refusal{http.StatusUnauthorized, "the name or the password is wrong", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
-	return who.Principal, s.record(c, mechanism, who.Principal)
+	return who, s.record(c, mechanism, who.Principal)
 }
 
 // checkToken checks an access token, and records the login. It needs Options.Tokens.
-func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (*auth.Identity, *refusal) {
+func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (security.Login, *refusal) {
 	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
 	if err != nil {
 		s.failedSlowly(r, c, mechanism, err)
-		return nil, &refusal{http.StatusUnauthorized, "the token is not valid", false}
+		return who, &refusal{http.StatusUnauthorized, "the token is not valid", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
 	return who, s.record(c, mechanism, who.Principal)

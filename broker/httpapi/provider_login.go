@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
 // Paths of a login at a [Provider]. The browser starts the login at ProviderPath, and the provider redirects it back to
@@ -116,7 +117,7 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 }
 
 // fromProvider completes a login when the provider redirects the browser back. The user gets the same principal as a Kafka
-// client that presents the access token with OAUTHBEARER. The session ends when that token expires, at the latest.
+// client that presents the access token with OAUTHBEARER. The session ends when that token is no longer valid.
 func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connection, browser sessionKey) {
 	site, q := s.opts.Site, r.URL.Query()
 	a, next, ok := s.attemptOf(q.Get("state"), browser, time.Now())
@@ -141,27 +142,23 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		site.Public(w, r, f.status, f.message)
 		return
 	}
-	s.beginSession(w, r, browser, who.Principal, who.ExpiresAt, nil, next)
+	s.beginSession(w, r, browser, who, next)
 }
 
-func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (*auth.Identity, error) {
+func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (who security.Login, err error) {
 	p := s.opts.Site.Provider
 	switch code := q.Get("code"); {
 	case q.Has("iss") && q.Get("iss") != p.settings.Issuer: // RFC 9207
-		return nil, errors.New("the response comes from another issuer")
+		return who, errors.New("the response comes from another issuer")
 	case code == "" || len(code) > maxCodeBytes:
-		return nil, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
+		return who, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
 	}
 	token, err := p.redeem(r.Context(), q.Get("code"), p.redirectURL(r), a.derive("verifier"), a.derive("nonce"))
 	if err != nil {
-		return nil, err
+		return who, err
 	}
-	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
-	if err != nil {
-		return nil, fmt.Errorf("the access token: %w", err)
-	}
-	if !time.Now().Before(who.ExpiresAt) { // the token check tolerates clock skew, so it may accept an expired token
-		return nil, errors.New("the access token has expired")
+	if who, err = s.opts.Tokens.Check(peerOf(s, c, r), token); err != nil {
+		return who, fmt.Errorf("the access token: %w", err)
 	}
 	return who, nil
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,7 +82,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		serve = s.serveSite
 	}
 	s.server = &http.Server{
-		Handler:           http.HandlerFunc(serve),
+		Handler:           withStrictTransport(serve),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
@@ -92,6 +93,17 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		ErrorLog:          slog.NewLogLogger(opts.Context.Logger.Handler(), slog.LevelDebug),
 	}
 	return s, nil
+}
+
+// withStrictTransport adds the header of HSTS (RFC 6797) to responses over TLS. A browser applies it to all ports of the
+// host, so localhost does not get it: other programs serve plain HTTP there.
+func withStrictTransport(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil && !strings.EqualFold(r.TLS.ServerName, "localhost") {
+			w.Header().Set("Strict-Transport-Security", "max-age=31536000")
+		}
+		serve(w, r)
+	}
 }
 
 // Address returns the address that the listener is bound to.

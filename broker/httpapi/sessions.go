@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
 const (
@@ -24,15 +25,14 @@ type sessionKey [32]byte
 
 // session is the login of one browser.
 type session struct {
-	key       sessionKey
-	principal auth.Principal
-	ends      time.Time   // when the session ends even if it is in use
-	used      time.Time   // when its user last opened a page
-	holds     func() bool // reports whether the password used to log in is still unchanged; may be nil
+	security.Login
+	key  sessionKey
+	ends time.Time // when the session ends even if it is in use
+	used time.Time // when its user last opened a page
 }
 
 func (s *session) isOver(now time.Time) bool {
-	return now.Sub(s.used) > sessionIdle || now.After(s.ends) || s.holds != nil && !s.holds()
+	return now.Sub(s.used) > sessionIdle || now.After(s.ends) || !s.IsValid()
 }
 
 // sessions are the logins of a Site. The zero value is ready.
@@ -61,16 +61,12 @@ func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Princi
 		found.used = now
 		s.byUse.MoveToBack(e)
 	}
-	return found.principal, true
+	return found.Principal, true
 }
 
-// add starts a session. The argument expires is when the login's credential expires, or zero if it does not. For the
-// argument holds, see session.holds.
-func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Time, holds func() bool) {
-	ends := now.Add(sessionLifetime)
-	if !expires.IsZero() && expires.Before(ends) {
-		ends = expires
-	}
+// add starts a session.
+func (s *sessions) add(key sessionKey, login security.Login, now time.Time) {
+	who := login.Principal
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byKey == nil {
@@ -81,7 +77,7 @@ func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Tim
 	}
 	if s.counts[who] >= maxSessionsOf {
 		for e := s.byUse.Front(); e != nil; e = e.Next() {
-			if e.Value.(*session).principal == who {
+			if e.Value.(*session).Principal == who {
 				s.removeLocked(e)
 				break
 			}
@@ -90,7 +86,7 @@ func (s *sessions) add(key sessionKey, who auth.Principal, now, expires time.Tim
 	if s.byUse.Len() >= maxSessions {
 		s.removeLocked(s.byUse.Front())
 	}
-	s.byKey[key] = s.byUse.PushBack(&session{key: key, principal: who, ends: ends, used: now, holds: holds})
+	s.byKey[key] = s.byUse.PushBack(&session{Login: login, key: key, ends: now.Add(sessionLifetime), used: now})
 	s.counts[who]++
 }
 
@@ -103,23 +99,10 @@ func (s *sessions) remove(key sessionKey) {
 	}
 }
 
-// removeOf ends all sessions of a principal.
-func (s *sessions) removeOf(who auth.Principal) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for e := s.byUse.Front(); e != nil && s.counts[who] > 0; {
-		next := e.Next()
-		if e.Value.(*session).principal == who {
-			s.removeLocked(e)
-		}
-		e = next
-	}
-}
-
 func (s *sessions) removeLocked(e *list.Element) {
 	gone := s.byUse.Remove(e).(*session)
 	delete(s.byKey, gone.key)
-	if s.counts[gone.principal]--; s.counts[gone.principal] == 0 {
-		delete(s.counts, gone.principal)
+	if s.counts[gone.Principal]--; s.counts[gone.Principal] == 0 {
+		delete(s.counts, gone.Principal)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
 func TestSessionsEndAndAreBounded(t *testing.T) {
@@ -16,18 +17,22 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 		binary.BigEndian.PutUint64(k[:], uint64(n))
 		return k
 	}
-	alice, bob := auth.User("alice"), auth.User("bob")
+	removed := ""
+	loginOf := func(user string) security.Login {
+		return security.Login{Principal: auth.User(user), IsValid: func() bool { return user != removed }}
+	}
+	alice, bob := loginOf("alice"), loginOf("bob")
 	wants := func(what string, n int, at time.Time, want bool) {
 		t.Helper()
 		if _, ok := s.find(key(n), false, at); ok != want {
 			t.Errorf("%s: found is %v", what, ok)
 		}
 	}
-	s.add(key(1), alice, now, time.Time{}, nil)
+	s.add(key(1), alice, now)
 	wants("a session", 1, now.Add(sessionIdle), true)
 	wants("a session that only scripts use", 1, now.Add(sessionIdle+1), false)
 
-	s.add(key(1), alice, now, time.Time{}, nil)
+	s.add(key(1), alice, now)
 	last := now
 	for at := now; at.Before(now.Add(sessionLifetime)); at = at.Add(sessionIdle - 1) {
 		if _, ok := s.find(key(1), true, at); !ok {
@@ -37,21 +42,21 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 	}
 	wants("a session that is in use for very long", 1, last.Add(sessionIdle-1), false)
 
-	s.add(key(100), bob, now, time.Time{}, nil)
+	s.add(key(100), bob, now)
 	for n := range maxSessionsOf + 1 {
-		s.add(key(n), alice, now, time.Time{}, nil)
+		s.add(key(n), alice, now)
 	}
 	wants("the oldest of too many", 0, now, false)
 	wants("the second", 1, now, true)
 	wants("that of another user", 100, now, true)
-	s.removeOf(alice)
-	wants("a session of a user that is logged out", 1, now, false)
+	removed = "alice"
+	wants("a session of a user that is removed", 1, now, false)
 	wants("that of another user", 100, now, true)
 
 	for n := range 2 * maxSessions {
 		var name [4]byte
 		binary.BigEndian.PutUint32(name[:], uint32(n))
-		s.add(key(1000+n), auth.User(string(name[:])), now, time.Time{}, nil)
+		s.add(key(1000+n), loginOf(string(name[:])), now)
 	}
 	if s.byUse.Len() != maxSessions || len(s.byKey) != maxSessions || len(s.counts) != maxSessions {
 		t.Errorf("there are %d sessions, %d keys and %d users", s.byUse.Len(), len(s.byKey), len(s.counts))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
 // Paths to which a Site's login and logout forms are posted.
@@ -106,10 +107,8 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.end(c)
 	key, token := s.browser(w, r)
-	v := visit{token: token, passwords: s.opts.Passwords != nil}
-	with := func() *http.Request { return r.WithContext(context.WithValue(r.Context(), visitKey{}, v)) }
-	who, known := s.sessions.find(key, isOpened(r), time.Now())
-	v.loggedIn = known
+	who, hasSession := s.sessions.find(key, isOpened(r), time.Now())
+	known := hasSession
 	if !known {
 		var f *refusal
 		if who, known, f = s.withoutPassword(r, c); f != nil {
@@ -117,23 +116,19 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	r = r.WithContext(context.WithValue(r.Context(), visitKey{}, visit{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
+	if f := readForm(w, r, known); f != nil {
+		refuse(f)
+		return
+	}
 	if r.Method == http.MethodPost {
-		most := int64(maxLoginBytes)
-		if known && r.URL.Path != LoginPath {
-			most = maxFormBytes
-		}
-		r.Body = http.MaxBytesReader(w, r.Body, most)
-		if err := r.ParseForm(); err != nil {
-			refuse(&refusal{http.StatusBadRequest, "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", false})
-			return
-		}
 		if !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
 			refuse(&refusal{http.StatusForbidden, "the form is out of date: load its page again", false})
 			return
 		}
 		switch r.URL.Path {
 		case LoginPath:
-			s.logIn(w, with(), c, key)
+			s.logIn(w, r, c, key)
 			return
 		case LogoutPath:
 			s.sessions.remove(key)
@@ -142,25 +137,40 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	next := with()
 	if site.Provider != nil && r.Method == http.MethodGet && isOpened(r) {
 		switch r.URL.Path {
 		case ProviderPath:
-			s.toProvider(w, next, key)
+			s.toProvider(w, r, key)
 			return
 		case CallbackPath:
-			s.fromProvider(w, next, c, key)
+			s.fromProvider(w, r, c, key)
 			return
 		}
 	}
 	if !known || r.URL.Path == LoginPath {
-		site.Public(w, next, 0, "")
+		site.Public(w, r, 0, "")
 		return
 	}
-	if err := handle(s.opts.Handler, w, s.withCaller(next, c, who)); err != nil {
+	if err := handle(s.opts.Handler, w, s.withCaller(r, c, who)); err != nil {
 		s.opts.Context.Logger.Error("a page of the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
-		site.Refuse(w, next, http.StatusInternalServerError, "the page failed; the broker's log says why")
+		site.Refuse(w, r, http.StatusInternalServerError, "the page failed; the broker's log says why")
 	}
+}
+
+// readForm parses the query of a request and, for POST, a URL-encoded body of limited size. Then it takes the body away, so
+// that a page cannot read more: FormValue would store a multipart body of any size and method in temporary files.
+func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *refusal {
+	most := int64(maxLoginBytes)
+	if isKnown && r.URL.Path != LoginPath {
+		most = maxFormBytes
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, most)
+	err := r.ParseForm()
+	r.Body = http.NoBody
+	if err != nil && r.Method == http.MethodPost {
+		return &refusal{http.StatusBadRequest, "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", false}
+	}
+	return nil
 }
 
 // checkSource refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
@@ -241,7 +251,6 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	if !s.mayGuess(w, r, c, "form", user) {
 		return
 	}
-	unchanged := s.opts.Passwords.Unchanged(user)
 	who, f := s.checkPassword(r, c, "form", user, password)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f == nil || f == errUnrecorded {
@@ -251,7 +260,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, f.status, f.message)
 		return
 	}
-	s.beginSession(w, r, before, who, time.Time{}, unchanged, r.PostForm.Get("next"))
+	s.beginSession(w, r, before, who, r.PostForm.Get("next"))
 }
 
 // mayGuess applies the rate limit on failed logins to a login attempt. If it reports false, it has already refused the
@@ -266,15 +275,12 @@ func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, c *connection,
 }
 
 // beginSession answers a successful login. It gives the browser a new cookie, because an attacker may have planted the old
-// one (session fixation). For the arguments expires and holds, see sessions.add.
-func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who auth.Principal, expires time.Time, holds func() bool, next string) {
+// one (session fixation).
+func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who security.Login, next string) {
 	s.sessions.remove(before)
-	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now(), expires, holds)
+	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now())
 	http.Redirect(w, r, localPath(next), http.StatusSeeOther)
 }
-
-// EndSessions ends all sessions of a principal.
-func (s *Server) EndSessions(who auth.Principal) { s.sessions.removeOf(who) }
 
 // localPath returns next if it is a path on this site, and "/" otherwise. A link to the login form can put any URL in next,
 // and the redirect after the login must not leave the site.

@@ -30,23 +30,39 @@ func (l *Listener) Bearer() *Bearer {
 	return nil
 }
 
-// Check validates a token and returns its user and expiry time. It does not block. The error is meant for the log, not for
-// the client.
-func (b *Bearer) Check(peer auth.Peer, token string) (*auth.Identity, error) {
+// Check validates a token. The login is valid for as long as Check would accept the token: until it expires, or the issuer
+// withdraws its key. Check does not block. The error is meant for the log, not for the client.
+func (b *Bearer) Check(peer auth.Peer, token string) (Login, error) {
+	peer = auth.Peer{Listener: peer.Listener, Address: peer.Address, TLS: peer.TLS} // the login outlives the request
+	who, err := b.validate(peer, token)
+	isValid := func() bool {
+		now, err := b.validate(peer, token)
+		return err == nil && now == who
+	}
+	if err != nil {
+		return Login{}, err
+	}
+	return Login{who, isValid}, nil
+}
+
+func (b *Bearer) validate(peer auth.Peer, token string) (auth.Principal, error) {
 	message := []byte("n,,\x01auth=Bearer " + token + "\x01\x01")
 	if len(message) > b.mechanism.MaxTokenBytes() || strings.Contains(token, "\x01") {
-		return nil, errors.New("the token is too long or malformed")
+		return auth.Principal{}, errors.New("the token is too long or malformed")
 	}
 	step, err := b.mechanism.Start(peer).Step(message)
 	switch {
 	case err != nil:
-		return nil, err
+		return auth.Principal{}, err
 	case step.Refused != nil:
-		return nil, step.Refused
+		return auth.Principal{}, step.Refused
 	case step.Done == nil:
-		return nil, errNoIdentity
+		return auth.Principal{}, errNoIdentity
+	case !b.listener.manager.opts.Clock.Now().Before(step.Done.ExpiresAt):
+		// The mechanism tolerates clock skew. A Kafka session with such a token ends before its first request.
+		return auth.Principal{}, errors.New("the token has expired")
 	}
-	return step.Done, nil
+	return step.Done.Principal, nil
 }
 
 // Transport returns the HTTP transport for requests to the token issuer. It trusts the certificate authorities currently

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // liveMechanism is one mechanism of a listener. Its settings, such as the passwords in its JAAS configuration, may
@@ -18,7 +19,7 @@ type liveMechanism struct {
 
 	current atomic.Pointer[auth.Mechanism]
 	// plain holds the login options, which include the passwords, if the mechanism is PLAIN. It is updated after the field
-	// current, so that Passwords.Unchanged cannot note the new password while Check still accepts the old one.
+	// current, so that Passwords.Check cannot note the new password while the mechanism still accepts the old one.
 	plain atomic.Pointer[map[string]string]
 
 	// Used at start, and afterwards only by the goroutine that applies metadata changes.
@@ -34,6 +35,22 @@ func (m *liveMechanism) MaxTokenBytes() int { return (*m.current.Load()).MaxToke
 
 // Start begins an exchange.
 func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange { return (*m.current.Load()).Start(peer) }
+
+// credential returns the stored form of a user's password, or "" if the mechanism has none. The mechanism is PLAIN or
+// SCRAM.
+func (m *liveMechanism) credential(user string) string {
+	number := metadata.ScramSHA256
+	switch m.name {
+	case auth.MechanismPlain:
+		return (*m.plain.Load())["user_"+user]
+	case auth.MechanismScramSHA512:
+		number = metadata.ScramSHA512
+	}
+	if c := m.manager.opts.Store.Image().ScramCredential(user, number); c != nil {
+		return string(c.StoredKey)
+	}
+	return ""
+}
 
 // madeMechanism is a mechanism made from its settings, before it is in use.
 type madeMechanism struct {

@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -13,8 +14,16 @@ import (
 // Passwords checks user names and passwords for clients that do not speak SASL, such as HTTP clients with Basic
 // authentication. It accepts the users of a SASL listener's mechanisms PLAIN and SCRAM.
 type Passwords struct {
-	mechanisms []auth.Mechanism
+	mechanisms []*liveMechanism
 	turns      *auth.Turns // limits how many processors unauthenticated clients can use
+}
+
+// Login is the result of a successful check of a password or an access token.
+type Login struct {
+	Principal auth.Principal
+	// IsValid reports whether the credential of the login is still in force. A session or a connection that remembers the
+	// login calls it at each use. It does not block, and any number of goroutines may call it.
+	IsValid func() bool
 }
 
 // Passwords returns the checker for the passwords of the listener's users; nil if no mechanism of the listener has
@@ -27,7 +36,7 @@ func (l *Listener) Passwords() *Passwords {
 	for _, m := range l.gate.Mechanisms {
 		switch m.Name() {
 		case auth.MechanismPlain, auth.MechanismScramSHA256, auth.MechanismScramSHA512:
-			p.mechanisms = append(p.mechanisms, m)
+			p.mechanisms = append(p.mechanisms, m.(*liveMechanism))
 		}
 	}
 	if p.mechanisms == nil {
@@ -38,39 +47,44 @@ func (l *Listener) Passwords() *Passwords {
 
 var errTooManyLogins = errors.New("too many pending logins from this address")
 
-// Check verifies a user name and password, and returns the user's identity. If no mechanism accepts them, err joins the
-// reasons of all mechanisms, for the log. If temporary is true, a mechanism could not check the password at the moment, and
-// a retry may succeed.
-func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (who *auth.Identity, temporary bool, err error) {
+var errPasswordChanged = errors.New("the password was set during the login")
+
+// Check verifies a user name and password. The login is valid until one of the user's passwords is set or removed. If no
+// mechanism accepts the password, err joins the reasons of all mechanisms, for the log. If temporary is true, a mechanism
+// could not check the password at the moment, and a retry may succeed.
+func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (_ Login, temporary bool, err error) {
+	// The credentials are noted before the check, so that a change during the check makes the login invalid.
+	noted := p.credentials(user)
+	isValid := func() bool { return slices.Equal(p.credentials(user), noted) }
 	var reasons []error
-	for _, m := range p.mechanisms {
+	for i, m := range p.mechanisms {
 		var who *auth.Identity
 		if m.Name() == auth.MechanismPlain {
 			who, err = checkPlain(m, peer, user, password)
 		} else {
 			who, err = p.checkScram(ctx, m, peer, user, password)
 		}
+		if err == nil && (noted[i] == "" || who.Principal.Name != user || !isValid()) {
+			// The mechanism has accepted a credential other than the noted one, so isValid would miss its removal.
+			err = errPasswordChanged
+		}
 		if err == nil {
-			return who, false, nil
+			return Login{who.Principal, isValid}, false, nil
 		}
 		var f *auth.Failure
 		temporary = temporary || errors.Is(err, errTooManyLogins) || errors.As(err, &f) && f.Retriable
 		reasons = append(reasons, err)
 	}
-	return nil, temporary, errors.Join(reasons...)
+	return Login{}, temporary, errors.Join(reasons...)
 }
 
-// Unchanged notes the user's PLAIN password, and returns a function that reports whether it is still the same.
-// Call Unchanged before Check, so that no change in between is missed. The function does not block.
-func (p *Passwords) Unchanged(user string) func() bool {
-	for _, m := range p.mechanisms {
-		if live, ok := m.(*liveMechanism); ok && m.Name() == auth.MechanismPlain {
-			option := "user_" + user
-			was := (*live.plain.Load())[option]
-			return func() bool { return (*live.plain.Load())[option] == was }
-		}
+// credentials returns what each mechanism has stored for a user now, in the order of p.mechanisms.
+func (p *Passwords) credentials(user string) []string {
+	stored := make([]string, len(p.mechanisms))
+	for i, m := range p.mechanisms {
+		stored[i] = m.credential(user)
 	}
-	return func() bool { return true }
+	return stored
 }
 
 var errNoIdentity = errors.New("the SASL exchange is not complete")
