@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
 	"github.com/barnabas-broker/barnabas/broker/registry"
 	"github.com/barnabas-broker/barnabas/broker/rest"
-	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
 // closeHTTPTimeout is how long a stopping broker waits for HTTP requests to finish.
@@ -46,14 +45,13 @@ func httpFiles(c *config.Broker) int {
 // listenHTTP opens the HTTP listeners that are configured.
 func (b *Broker) listenHTTP(ctx context.Context) error {
 	b.http.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.peers, EnsureTopic: b.admin.EnsureTopic}, b.Logger)
-	passwords := loginsOf(b.listeners, (*security.Listener).Passwords)
 	if l := b.opts.Config.Broker().Console; l != nil {
-		if err := b.listenConsole(ctx, *l, passwords); err != nil {
+		if err := b.listenConsole(ctx, *l); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
 		}
 	}
 	if l := b.opts.Config.Broker().Metrics; l != nil {
-		s, err := b.openHTTP(ctx, *l, passwords, forMonitoring(admin.Monitoring(b.opts.Version, b)), nil)
+		s, err := b.openHTTP(ctx, *l, forMonitoring(admin.Monitoring(b.opts.Version, b)), nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
@@ -73,7 +71,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 		schemas.ServeHTTP(w, r)
 	})
 	for _, l := range configured {
-		s, err := b.openHTTP(ctx, l, passwords, apis, nil)
+		s, err := b.openHTTP(ctx, l, apis, nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.http.listeners: %s: %w", l.Name, err)
 		}
@@ -116,32 +114,19 @@ func forMonitoring(pages http.Handler) http.Handler {
 	})
 }
 
-func (b *Broker) openHTTP(ctx context.Context, l config.Listener, passwords *security.Passwords, h http.Handler, site *httpapi.Site) (*httpapi.Server, error) {
+func (b *Broker) openHTTP(ctx context.Context, l config.Listener, h http.Handler, site *httpapi.Site) (*httpapi.Server, error) {
 	authentication, err := b.security.Listen(ctx, l)
 	if err != nil {
 		return nil, err
 	}
 	l.Port = cmp.Or(l.Port, b.opts.Ports[l.Name])
-	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: loginsOf(b.listeners, (*security.Listener).Bearer),
+	passwords, tokens := b.security.HTTPLogins(l)
+	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
 		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
 	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
-		return nil, errors.New("no client could log in: no listener of the broker has the mechanism PLAIN or SCRAM (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
+		return nil, errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
 	}
 	return httpapi.Listen(ctx, o)
-}
-
-// loginsOf returns the password or token checker for HTTP logins. It takes the checker of the first Kafka listener that
-// has one, and uses the inter-broker listener only as a last resort.
-func loginsOf[T any](listeners []*listener, of func(*security.Listener) *T) (found *T) {
-	for _, l := range listeners {
-		if p := of(l.security); p != nil && (found == nil || !l.cfg.InterBroker) {
-			found = p
-			if !l.cfg.InterBroker {
-				return found
-			}
-		}
-	}
-	return found
 }
 
 // registry returns the API of the schema registry. It is called only while the listeners are opened.

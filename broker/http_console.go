@@ -10,19 +10,18 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/console"
 	"github.com/barnabas-broker/barnabas/broker/console/recorder"
 	"github.com/barnabas-broker/barnabas/broker/httpapi"
-	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // listenConsole opens the listener of the console.
-func (b *Broker) listenConsole(ctx context.Context, l config.Listener, passwords *security.Passwords) error {
+func (b *Broker) listenConsole(ctx context.Context, l config.Listener) error {
 	pages := console.NewHandler(console.Options{NodeID: b.NodeID, Version: b.opts.Version, Logger: b.Logger,
 		Connect: represented{b.handlers, b.peers}.connect, Registry: b.http.registry(b.Logger).Client})
-	provider, err := b.provider()
+	provider, err := b.provider(l)
 	if err != nil {
 		return err
 	}
-	s, err := b.openHTTP(ctx, l, passwords, pages, pages.Site(provider))
+	s, err := b.openHTTP(ctx, l, pages, pages.Site(provider))
 	if err != nil {
 		return err
 	}
@@ -32,14 +31,14 @@ func (b *Broker) listenConsole(ctx context.Context, l config.Listener, passwords
 }
 
 // provider returns the OpenID Connect provider of the console, or nil if none is set.
-func (b *Broker) provider() (*httpapi.Provider, error) {
+func (b *Broker) provider(l config.Listener) (*httpapi.Provider, error) {
 	settings := b.opts.Config.Broker().ConsoleOpenID
 	if settings.Issuer == "" {
 		return nil, nil
 	}
-	tokens := loginsOf(b.listeners, (*security.Listener).Bearer)
+	_, tokens := b.security.HTTPLogins(l)
 	if tokens == nil {
-		return nil, errors.New("barnabas.console.oidc.issuer is set, but no listener has the mechanism OAUTHBEARER, which checks the provider's tokens")
+		return nil, errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
 	}
 	transport, err := tokens.Transport()
 	if err != nil {

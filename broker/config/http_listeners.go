@@ -34,6 +34,7 @@ const (
 	httpListenersKey   = "barnabas.http.listeners"
 	consoleListenerKey = "barnabas.console.listener"
 	metricsListenerKey = "barnabas.metrics.listener"
+	loginListenerKey   = "barnabas.http.login.listener"
 )
 
 // Names of the listeners of the console and of the metrics, for their settings under listener.name.console and listener.name.metrics.
@@ -72,6 +73,73 @@ func (c *Config) httpListener(key, name string, fail func(key, format string, ar
 func (c *Config) HTTPAnonymous(listener string) bool {
 	return c.ListenerSwitch(listener, "barnabas.sasl.anonymous.enable") ||
 		!slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && l.Protocol != Plaintext })
+}
+
+// HTTPPasswordListener returns the name of the Kafka listener whose PLAIN and SCRAM users may log in at an HTTP listener,
+// or "" if there is none.
+func (c *Config) HTTPPasswordListener(http Listener) string {
+	return c.loginListener(http, c.hasPasswords)
+}
+
+// HTTPTokenListener returns the name of the Kafka listener whose mechanism OAUTHBEARER checks access tokens for an HTTP
+// listener, or "" if there is none.
+func (c *Config) HTTPTokenListener(http Listener) string {
+	return c.loginListener(http, c.hasTokens)
+}
+
+func (c *Config) loginListener(http Listener, hasMechanism func(Listener) bool) string {
+	named := strings.ToUpper(c.text(loginListenerKey))
+	for _, l := range c.broker.Listeners {
+		if hasMechanism(l) && (l.Name == named || named == "" && !c.isNarrowerThan(l, http)) {
+			return l.Name
+		}
+	}
+	return ""
+}
+
+// isNarrowerThan reports whether a Kafka listener keeps out clients that an HTTP listener would let in with the same
+// credentials. Such credentials open HTTP only if barnabas.http.login.listener names their listener.
+func (c *Config) isNarrowerThan(kafka, http Listener) bool {
+	hasOther := slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && !l.InterBroker })
+	isForBrokers := kafka.InterBroker && hasOther
+	isLocal := isLoopback(kafka.Host) && !isLoopback(http.Host)
+	needsCertificate := c.RequiresCertificate(kafka) && !c.RequiresCertificate(http)
+	return isForBrokers || isLocal || needsCertificate
+}
+
+// RequiresCertificate reports whether TLS clients of a listener must send a certificate. As on Apache Kafka, a SASL
+// listener asks for one only if ssl.client.auth is set with the listener's prefix.
+func (c *Config) RequiresCertificate(l Listener) bool {
+	if !l.Protocol.TLS() || l.Protocol.SASL() && !c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth") {
+		return false
+	}
+	value, _ := c.ListenerValue(l.Name, "", "ssl.client.auth")
+	return strings.EqualFold(value, "required")
+}
+
+func (c *Config) hasPasswords(l Listener) bool {
+	return c.servesMechanism(l, "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+}
+
+func (c *Config) hasTokens(l Listener) bool { return c.servesMechanism(l, "OAUTHBEARER") }
+
+// servesMechanism reports whether a listener of the broker enables one of the named SASL mechanisms.
+func (c *Config) servesMechanism(l Listener, names ...string) bool {
+	enabled, _ := c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
+	isNamed := func(mechanism string) bool { return slices.Contains(names, mechanism) }
+	return !l.Controller && l.Protocol.SASL() && slices.ContainsFunc(SplitCSV(enabled), isNamed)
+}
+
+// checkLoginListener checks barnabas.http.login.listener. A node that is only a controller has no HTTP listeners.
+func (c *Config) checkLoginListener(fail func(key, format string, args ...any)) {
+	name := strings.ToUpper(c.text(loginListenerKey))
+	listeners := c.listeners(func(string, string, ...any) {})
+	if name == "" || !slices.ContainsFunc(listeners, func(l Listener) bool { return !l.Controller }) {
+		return
+	}
+	if l := listeners.Find(name); l == nil || !c.hasPasswords(*l) && !c.hasTokens(*l) {
+		fail(loginListenerKey, "%s is not a listener of the broker with the mechanism PLAIN, SCRAM or OAUTHBEARER", name)
+	}
 }
 
 // checkOpenID checks the settings of the console's OpenID Connect provider.

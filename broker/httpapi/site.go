@@ -241,7 +241,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	site := s.opts.Site
 	user, password := r.PostForm.Get("user"), r.PostForm.Get("password")
 	if s.opts.Passwords == nil {
-		site.Public(w, r, http.StatusForbidden, "no listener of this broker has users with passwords")
+		site.Public(w, r, http.StatusForbidden, "this console accepts no passwords: see barnabas.http.login.listener")
 		return
 	}
 	if user == "" || len(user) > maxUserBytes || user == providerGuess {

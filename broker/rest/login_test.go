@@ -21,3 +21,15 @@ func TestOpenConnectionRefusesDeletedUser(t *testing.T) {
 	}
 	dora.do("GET", "/topics", jsonV2, "", 401, "wrong")
 }
+
+func TestUsersOfRestrictedListenerNeedTheSetting(t *testing.T) {
+	const module = "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+	options := []string{"listeners=CLIENTS://127.0.0.1:0,BROKERS://127.0.0.1:0", "listener.security.protocol.map=CLIENTS:PLAINTEXT,BROKERS:SASL_PLAINTEXT",
+		"inter.broker.listener.name=BROKERS", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		"listener.name.brokers." + module + `username="broker" password="b" user_broker="b";`,
+		"barnabas.http.listeners=HTTP://127.0.0.1:0", "listener.name.http.barnabas.sasl.anonymous.enable=true"}
+	b := brokertest.Start(t, options...)
+	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 401, "does not accept")
+	b = brokertest.Start(t, append(options, "barnabas.http.login.listener=brokers")...)
+	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 200, "[]")
+}

@@ -63,6 +63,21 @@ func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, e
 	return l, nil
 }
 
+// HTTPLogins returns the checkers of passwords and of access tokens for an HTTP listener. Each is nil if no Kafka listener
+// provides it; see barnabas.http.login.listener. HTTPLogins is called after Listen has been called for the Kafka listeners.
+func (m *Manager) HTTPLogins(http config.Listener) (passwords *Passwords, tokens *Bearer) {
+	c := m.config.Load()
+	for _, l := range m.listeners {
+		if l.gate != nil && l.config.Name == c.HTTPPasswordListener(http) {
+			passwords = l.Passwords()
+		}
+		if l.gate != nil && l.config.Name == c.HTTPTokenListener(http) {
+			tokens = l.Bearer()
+		}
+	}
+	return passwords, tokens
+}
+
 // TLS returns the configuration of the TLS handshake, nil on a listener without TLS.
 func (l *Listener) TLS() *tls.Config { return l.tls }
 
@@ -72,7 +87,7 @@ func (l *Listener) Gate() *auth.GateOptions { return l.gate }
 // PlaintextAllowed reports whether a client of a listener with TLS may connect without it.
 // ssl.client.auth=required, which may be set while the listener is open, forbids it.
 func (l *Listener) PlaintextAllowed() bool {
-	return l.anonymous.tlsOptional && !requiresCertificate(l.manager.config.Load(), l.config)
+	return l.anonymous.tlsOptional && !l.manager.config.Load().RequiresCertificate(l.config)
 }
 
 // CertificatePrincipal returns the principal of a client that has sent a certificate, on a
@@ -133,11 +148,6 @@ func tlsOptions(c *config.Config, l config.Listener) tlsconf.Options {
 		o.ClientAuth = "none"
 	}
 	return o
-}
-
-// requiresCertificate reports whether clients of a listener must send a certificate.
-func requiresCertificate(c *config.Config, l config.Listener) bool {
-	return tlsOptions(c, l).ClientAuth == "required"
 }
 
 // gateOptions reads the SASL settings of a listener.

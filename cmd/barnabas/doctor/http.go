@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/security"
@@ -36,24 +34,14 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 		x.certificate(l, check.TLS)
 	}
 	provider := l.Name == config.ConsoleListener && x.c.Broker().ConsoleOpenID.Issuer != ""
-	if provider && !x.hasMechanism("OAUTHBEARER") {
-		x.add("listener", Problem, "Enable OAUTHBEARER on a listener.", "barnabas.console.oidc.issuer is set, but no listener checks access tokens")
+	if provider && x.c.HTTPTokenListener(l) == "" {
+		x.add("listener", Problem, "Name a listener with OAUTHBEARER in barnabas.http.login.listener.", "barnabas.console.oidc.issuer is set, but no listener checks access tokens")
 		return
 	}
-	tokens := (provider || l.Name != config.ConsoleListener) && x.hasMechanism("OAUTHBEARER")
-	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && !x.hasMechanism("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512") {
-		x.add("listener", Problem, "Enable PLAIN or SCRAM on a listener, or use HTTPS with client certificates.", "%s: no listener has users with passwords, so no client can log in", key)
+	tokens := (provider || l.Name != config.ConsoleListener) && x.c.HTTPTokenListener(l) != ""
+	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && x.c.HTTPPasswordListener(l) == "" {
+		x.add("listener", Problem, "Name a listener with PLAIN or SCRAM in barnabas.http.login.listener, or use HTTPS with client certificates.", "%s: no listener provides users with passwords for it, so no client can log in", key)
 		return
 	}
 	x.add("listener", OK, "", "%s: %s", key, address(l))
-}
-
-// hasMechanism reports whether any broker listener enables one of the named SASL mechanisms.
-func (x *examination) hasMechanism(names ...string) bool {
-	return slices.ContainsFunc(x.c.Broker().Listeners, func(l config.Listener) bool {
-		mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
-		return !l.Controller && l.Protocol.SASL() && slices.ContainsFunc(strings.Split(mechanisms, ","), func(m string) bool {
-			return slices.Contains(names, strings.TrimSpace(m))
-		})
-	})
 }

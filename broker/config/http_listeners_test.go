@@ -1,0 +1,53 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+const twoSASLListeners = `listeners=BROKERS://:9091,CLIENTS://:9092
+listener.security.protocol.map=BROKERS:SASL_SSL,CLIENTS:SASL_SSL
+inter.broker.listener.name=BROKERS
+sasl.enabled.mechanisms=PLAIN,OAUTHBEARER
+sasl.mechanism.inter.broker.protocol=PLAIN
+barnabas.console.listener=HTTPS://:9645
+`
+
+func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
+	const (
+		local       = "listeners=BROKERS://:9091,CLIENTS://127.0.0.1:9092"
+		certificate = "listener.name.clients.ssl.client.auth=required"
+	)
+	for _, tt := range []struct {
+		settings          []string
+		passwords, tokens string
+	}{
+		{nil, "CLIENTS", "CLIENTS"},
+		{[]string{"listeners=BROKERS://:9091"}, "BROKERS", "BROKERS"},
+		{[]string{"listener.name.clients.sasl.enabled.mechanisms=SCRAM-SHA-512"}, "CLIENTS", ""},
+		{[]string{"listener.security.protocol.map=BROKERS:SASL_SSL,CLIENTS:SSL"}, "", ""},
+		{[]string{local}, "", ""},
+		{[]string{local, "barnabas.console.listener=HTTP://localhost:9645"}, "CLIENTS", "CLIENTS"},
+		{[]string{certificate}, "", ""},
+		{[]string{certificate, "listener.name.console.ssl.client.auth=required"}, "CLIENTS", "CLIENTS"},
+		{[]string{"barnabas.http.login.listener=brokers"}, "BROKERS", "BROKERS"},
+	} {
+		c := mustLoad(t, twoSASLListeners, tt.settings...)
+		console := *c.Broker().Console
+		if passwords, tokens := c.HTTPPasswordListener(console), c.HTTPTokenListener(console); passwords != tt.passwords || tokens != tt.tokens {
+			t.Errorf("%v: passwords of %q, tokens of %q", tt.settings, passwords, tokens)
+		}
+	}
+}
+
+func TestInvalidHTTPSettingsAreRefused(t *testing.T) {
+	for _, settings := range [][]string{
+		{"barnabas.http.login.listener=OTHER"},
+		{"barnabas.http.login.listener=CLIENTS", "listener.name.clients.sasl.enabled.mechanisms=GSSAPI"},
+	} {
+		key, _, _ := strings.Cut(settings[0], "=")
+		if _, err := loadText(t, twoSASLListeners, settings...); err == nil || !strings.Contains(err.Error(), key) {
+			t.Errorf("%v: %v", settings, err)
+		}
+	}
+}
