@@ -119,7 +119,7 @@ func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Siz
 		return true, nil
 	}
 	peer.doCostly(func() {
-		if !u.hashing.Take(Origin{peer.Listener, peer.Address}) {
+		if !u.hashing.Take(Origin{Listener: peer.Listener, Address: peer.Address}) {
 			err = errTooManyHashes
 			return
 		}

@@ -17,13 +17,15 @@ func NetworkOf(address netip.Addr) netip.Addr {
 	return network.Addr()
 }
 
-// Origin is where an unauthenticated client connects from. Such clients cannot be told apart in any other way.
+// Origin identifies a client wherever a limit is shared among clients. A client that has logged in is known by its principal
+// alone, because many clients can have the address of one proxy. Any other client is known by where it connects from.
 type Origin struct {
-	Listener string
-	Address  netip.Addr
+	Principal Principal
+	Listener  string
+	Address   netip.Addr
 }
 
-// Turns is a fair semaphore that limits how many callers do work for unauthenticated clients at a time. A turn is one of its
+// Turns is a fair semaphore that limits how many callers do costly work for clients at a time. A turn is one of its
 // slots. Origins with waiting callers are served round-robin, so a flood from one address delays only the clients with the
 // same address and listener.
 type Turns struct {

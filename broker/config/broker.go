@@ -1,6 +1,9 @@
 package config
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Broker is the typed view of a broker's effective configuration, which the code that serves clients reads. Durations are
 // ready to use. A field's configuration key is in its struct tag or, if it has none, in its comment. Only fields whose key
@@ -25,6 +28,7 @@ type Broker struct {
 
 	ConsoleHistoryInterval time.Duration `key:"barnabas.console.history.interval.ms"`
 	ConsoleOpenID          OpenID
+	TrustedProxies         []netip.Prefix // barnabas.http.trusted.proxies
 
 	Network     Network
 	Topics      Topics

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-const twoSASLListeners = `listeners=BROKERS://:9091,CLIENTS://:9092
-listener.security.protocol.map=BROKERS:SASL_SSL,CLIENTS:SASL_SSL
-inter.broker.listener.name=BROKERS
-sasl.enabled.mechanisms=PLAIN,OAUTHBEARER
-sasl.mechanism.inter.broker.protocol=PLAIN
-barnabas.console.listener=HTTPS://:9645
-`
+// loadTwoListeners loads a configuration with a console and two SASL listeners, one of them for brokers.
+func loadTwoListeners(more []string) (*Config, error) {
+	settings := []string{"listeners=BROKERS://:9091,CLIENTS://:9092", "listener.security.protocol.map=BROKERS:SASL_SSL,CLIENTS:SASL_SSL",
+		"inter.broker.listener.name=BROKERS", "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		"barnabas.console.listener=HTTPS://:9645"}
+	return Load(Options{Overrides: append(settings, more...), DefaultDataDir: "/data", SecureListeners: true})
+}
 
 func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 	const (
@@ -32,7 +32,10 @@ func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 		{[]string{certificate, "listener.name.console.ssl.client.auth=required"}, "CLIENTS", "CLIENTS"},
 		{[]string{"barnabas.http.login.listener=brokers"}, "BROKERS", "BROKERS"},
 	} {
-		c := mustLoad(t, twoSASLListeners, tt.settings...)
+		c, err := loadTwoListeners(tt.settings)
+		if err != nil {
+			t.Fatal(err)
+		}
 		console := *c.Broker().Console
 		if passwords, tokens := c.HTTPPasswordListener(console), c.HTTPTokenListener(console); passwords != tt.passwords || tokens != tt.tokens {
 			t.Errorf("%v: passwords of %q, tokens of %q", tt.settings, passwords, tokens)
@@ -42,11 +45,13 @@ func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 
 func TestInvalidHTTPSettingsAreRefused(t *testing.T) {
 	for _, settings := range [][]string{
+		{"barnabas.http.trusted.proxies=proxy.example.com"},
+		{"barnabas.http.trusted.proxies=10.0.0.1,0.0.0.0/0"},
 		{"barnabas.http.login.listener=OTHER"},
 		{"barnabas.http.login.listener=CLIENTS", "listener.name.clients.sasl.enabled.mechanisms=GSSAPI"},
 	} {
 		key, _, _ := strings.Cut(settings[0], "=")
-		if _, err := loadText(t, twoSASLListeners, settings...); err == nil || !strings.Contains(err.Error(), key) {
+		if _, err := loadTwoListeners(settings); err == nil || !strings.Contains(err.Error(), key) {
 			t.Errorf("%v: %v", settings, err)
 		}
 	}

@@ -18,6 +18,7 @@ func (l *loader) crossCheck(complete bool) {
 	c.httpListeners(l.failKey)
 	c.httpListener(consoleListenerKey, ConsoleListener, l.failKey)
 	c.checkOpenID(l.failKey)
+	c.trustedProxies(l.failKey)
 	c.checkLoginListener(l.failKey)
 	c.subjectTopics(l.failKey)
 	c.httpListener(metricsListenerKey, MetricsListener, l.failKey)

@@ -22,6 +22,7 @@ func (c *Config) view(before *Broker) *Broker {
 	b.HTTPListeners = c.httpListeners(func(string, string, ...any) {})
 	b.Console = c.httpListener(consoleListenerKey, ConsoleListener, func(string, string, ...any) {})
 	b.Metrics = c.httpListener(metricsListenerKey, MetricsListener, func(string, string, ...any) {})
+	b.TrustedProxies = c.trustedProxies(func(string, string, ...any) {})
 	b.SubjectTopics = c.subjectTopics(func(string, string, ...any) {})
 	b.Authorization.ProtectedTopics = ProtectedTopics(func(key string) string { v, _ := c.Value(key); return v })
 	if b.MetadataLogDir == "" && len(b.LogDirs) > 0 {

@@ -209,3 +209,19 @@ func TestLoginAtAProvider(t *testing.T) {
 		return
 	}
 }
+
+func TestFailedLoginsAtAProviderLockNoOtherPersonOut(t *testing.T) {
+	issuer := startProvider(t, httptest.NewServer)
+	b := brokertest.Start(t, secured(issuer.settings(t)...)...)
+	stranger := visitor(t, b)
+	back, _ := url.Parse(stranger.callback())
+	for _, answer := range []string{"&error=access_denied", "&code=wrong"} {
+		for range 11 {
+			stranger.get(back.Path + "?state=" + back.Query().Get("state") + answer)
+			stranger.wants("a failed login", 401)
+		}
+	}
+	carol := visitor(t, b)
+	carol.get(carol.callback())
+	carol.wants("a person with the same address", 200, "User:carol")
+}

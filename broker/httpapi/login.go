@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
@@ -51,42 +52,46 @@ func (f *refusal) write(w http.ResponseWriter) {
 
 var errUnrecorded = &refusal{http.StatusServiceUnavailable, "the login cannot be recorded", false}
 
-// authenticate returns the principal that sends a request. If it reports false, it has already refused the request.
-func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) (auth.Principal, bool) {
+// authenticate returns the caller of a request. If it returns nil, it has already refused the request.
+func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
 	if header := r.Header.Get("Authorization"); header != "" {
-		return s.byHeader(w, r, c, header)
+		if who, ok := s.byHeader(w, r, c, header); ok {
+			return s.newCaller(r, c, who)
+		}
+		return nil
 	}
-	who, known, failure := s.withoutPassword(r, c)
+	who, failure := s.withoutPassword(r, c)
 	switch {
 	case failure != nil:
 		failure.write(w)
-		return who, false
-	case !known:
+		return nil
+	case who == nil:
 		s.challenge(w, "log in with "+s.credentials())
-		return who, false
 	}
-	return who, true
+	return who
 }
 
-// withoutPassword returns the principal of a client with a certificate, or of one that need not log in. It reports false
-// if the client has to log in.
-func (s *Server) withoutPassword(r *http.Request, c *connection) (who auth.Principal, known bool, failure *refusal) {
+// withoutPassword returns the caller if the client has a certificate, or need not log in. Both results are nil if the client
+// has to log in.
+func (s *Server) withoutPassword(r *http.Request, c *connection) (*request.Caller, *refusal) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
 		if err != nil {
 			s.failed(c, "TLS", err)
-			return who, false, &refusal{http.StatusForbidden, "the certificate does not map to a principal", false}
+			return nil, &refusal{http.StatusForbidden, "the certificate does not map to a principal", false}
 		}
-		return who, true, s.record(c, "TLS", who)
+		return s.newCaller(r, c, who), s.record(c, "TLS", who)
 	}
 	if !s.opts.Anonymous {
-		return who, false, nil
+		return nil, nil
 	}
 	if !s.isAddressed(r) && (s.opts.Site == nil || r.TLS == nil) { // with TLS, the browser has already verified the host name
-		return who, false, errOtherHost
+		return nil, errOtherHost
 	}
-	who, _ = s.opts.Security.AnonymousPrincipal(c.address)
-	return who, true, s.record(c, "anonymous", who)
+	who, _ := s.opts.Security.AnonymousPrincipal(c.address)
+	caller := s.newCaller(r, c, who)
+	caller.Anonymous = true
+	return caller, s.record(c, "anonymous", who)
 }
 
 var errOtherHost = &refusal{http.StatusMisdirectedRequest, "the Host header names another server: use an address of this one, or log in", false}
@@ -122,6 +127,12 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 		return c.login.Principal, true
 	}
 	c.login = login{}
+	end, ok := s.begin(&s.logins, c.origin())
+	if !ok {
+		errTooMany.write(w)
+		return auth.Principal{}, false
+	}
+	defer end()
 	next := login{credentials: given}
 	var failure *refusal
 	scheme, token, _ := strings.Cut(header, " ")
@@ -269,7 +280,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" || host == strings.ToLower(s.opts.Listener.Host) {
 		return true
 	}
-	if from := r.Context().Value(connectionKey{}).(*connection).address; !strings.Contains(host, ".") && !from.IsLoopback() {
+	if from := r.Context().Value(connectionKey{}).(*connection).peer; !strings.Contains(host, ".") && !from.IsLoopback() {
 		return true
 	}
 	for _, l := range s.opts.Context.Config().Broker().Listeners {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -30,9 +31,10 @@ const (
 
 // Provider is an OpenID Connect provider at which people log in to a [Site]. Any number of goroutines may use it.
 type Provider struct {
-	settings config.OpenID
-	secret   auth.Secret // empty for a public client
-	client   *http.Client
+	settings  config.OpenID
+	secret    auth.Secret // empty for a public client
+	client    *http.Client
+	redeeming *auth.Turns // see maxRedeeming
 
 	mu    sync.Mutex // held while the endpoints are fetched, so that only one such request runs at a time
 	known *endpoints // nil after a failure
@@ -53,7 +55,7 @@ type endpoints struct {
 // NewProvider returns a Provider with the given settings. The provider is not contacted until the first login, so the
 // broker can start even if the provider is down. transport may be nil.
 func NewProvider(settings config.OpenID, secret auth.Secret, transport http.RoundTripper) *Provider {
-	return &Provider{settings: settings, secret: secret, client: &http.Client{Transport: transport, Timeout: providerTimeout,
+	return &Provider{settings: settings, secret: secret, redeeming: auth.NewTurns(maxRedeeming, math.MaxInt), client: &http.Client{Transport: transport, Timeout: providerTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 

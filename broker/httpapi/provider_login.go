@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
@@ -30,9 +29,9 @@ const (
 	attemptLifetime = 10 * time.Minute
 	maxNextBytes    = 512 // maximum length of the URL to redirect to after the login
 	maxCodeBytes    = 4 << 10
-	// providerGuess is the placeholder user name under which logins at the provider are rate-limited; see [guesses]. The
-	// login form rejects this name.
-	providerGuess = "\x00provider"
+	// maxRedeeming is how many logins may contact the provider at a time. Any client can start one, so a failed login keeps
+	// its slot during connection.failed.authentication.delay.ms. Networks take turns, and no failure locks a network out.
+	maxRedeeming = 4
 )
 
 // attempt is a login in progress at the provider, using the authorization code flow with PKCE (RFC 7636). The server stores
@@ -125,16 +124,11 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was started in another browser: log in again")
 		return
 	}
-	if !s.mayGuess(w, r, c, "OIDC", providerGuess) { // rate-limited, because any client can make the broker contact the provider
-		return
-	}
-	who, err := s.providerIdentity(r, c, a, q)
+	who, err := s.redeemInTurn(r, c, a, q)
 	if err != nil {
-		s.failed(c, "OIDC", err)
 		site.Public(w, r, http.StatusUnauthorized, "the login at the provider has failed; the broker's log says why")
 		return
 	}
-	s.guesses.succeeded(auth.NetworkOf(c.address), providerGuess, time.Now())
 	c.login.known = false // make record write a new audit event for this login
 	f := s.record(c, "OIDC", who.Principal)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
@@ -143,6 +137,19 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 		return
 	}
 	s.beginSession(w, r, browser, who, next)
+}
+
+// redeemInTurn calls providerIdentity in one of the maxRedeeming slots, and records a failure.
+func (s *Server) redeemInTurn(r *http.Request, c *connection, a *attempt, q url.Values) (security.Login, error) {
+	turns := s.opts.Site.Provider.redeeming
+	turns.Take(c.origin()) // never refuses: the limit on requests in progress bounds the queue
+	defer turns.Give()
+	who, err := s.providerIdentity(r, c, a, q)
+	if err != nil {
+		s.failed(c, "OIDC", err)
+		time.Sleep(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay) // also if the client has disconnected
+	}
+	return who, err
 }
 
 func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (who security.Login, err error) {

@@ -31,8 +31,8 @@ const (
 	idleTimeout    = 5 * time.Minute
 	maxHeaderBytes = 16 << 10
 
-	// Limits that apply when only one client network uses the listener. A reserve of the same size is kept for other
-	// networks; see package places.
+	// Limits that apply when only one client uses the listener. A reserve of the same size is kept for other clients; see
+	// package places. Connections are counted by network, and requests by principal once the client has logged in.
 	maxConnections = 256
 	maxRequests    = 32
 )
@@ -64,8 +64,9 @@ type Server struct {
 	guesses  guesses
 
 	mu       sync.Mutex
-	open     places.Places[netip.Addr] // connections, by auth.NetworkOf
-	requests places.Places[netip.Addr] // requests in progress, by auth.NetworkOf
+	open     places.Places[netip.Addr]  // connections, by auth.NetworkOf
+	requests places.Places[auth.Origin] // requests in progress, by request.Caller.Origin
+	logins   places.Places[auth.Origin] // requests in progress whose principal is not known yet, by network
 }
 
 // Listen opens the listener. Clients are served when Serve is called.
@@ -76,7 +77,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	}
 	s := &Server{opts: opts, listener: l}
 	rand.Read(s.digestKey[:])
-	s.open.Most, s.requests.Most = maxConnections, maxRequests
+	s.open.Most, s.requests.Most, s.logins.Most = maxConnections, maxRequests, maxRequests
 	serve := s.serve
 	if opts.Site != nil {
 		serve = s.serveSite
@@ -195,9 +196,13 @@ func addressOf(a net.Addr) netip.Addr {
 // connection is the state of one connection. HTTP/1.1 has one request at a time on it, so no lock is needed.
 type connection struct {
 	id      uint64
-	address netip.Addr
+	peer    netip.Addr // the other end of the socket
+	address netip.Addr // the client of the current request: peer, or the address that a trusted proxy has forwarded
 	login   login
 }
+
+// origin identifies the client of the current request before its login.
+func (c *connection) origin() auth.Origin { return auth.Origin{Address: auth.NetworkOf(c.address)} }
 
 type (
 	connectionKey struct{}
@@ -205,7 +210,7 @@ type (
 )
 
 func (s *Server) withConnection(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), address: addressOf(c.RemoteAddr())})
+	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr())})
 }
 
 // CallerOf returns the caller of a request that a Server has passed on.
@@ -223,16 +228,21 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c := r.Context().Value(connectionKey{}).(*connection)
-	if !s.begin(c) {
+	if f := s.locate(r, c); f != nil {
+		f.write(w)
+		return
+	}
+	who := s.authenticate(w, r, c)
+	if who == nil {
+		return
+	}
+	end, ok := s.begin(&s.requests, who.Origin())
+	if !ok {
 		errTooMany.write(w)
 		return
 	}
-	defer s.end(c)
-	who, ok := s.authenticate(w, r, c)
-	if !ok {
-		return
-	}
-	if err := handle(s.opts.Handler, w, s.withCaller(r, c, who)); err != nil {
+	defer end()
+	if err := handle(s.opts.Handler, w, WithCaller(r, who)); err != nil {
 		s.opts.Context.Logger.Error("a request over HTTP failed", "method", r.Method, "err", err)
 		Refuse(w, http.StatusInternalServerError, "the request failed; the broker's log says why")
 	}
@@ -240,22 +250,22 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 
 var errTooMany = &refusal{http.StatusServiceUnavailable, "too many concurrent requests", true}
 
-// begin counts a request against the limit on requests in progress. It reports false if the limit is reached.
-func (s *Server) begin(c *connection) bool {
+// begin counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
+func (s *Server) begin(table *places.Places[auth.Origin], from auth.Origin) (end func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.requests.Take(auth.NetworkOf(c.address))
+	if !table.Take(from) {
+		return nil, false
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		table.Add(from, -1)
+	}, true
 }
 
-func (s *Server) end(c *connection) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.requests.Add(auth.NetworkOf(c.address), -1)
-}
-
-func (s *Server) withCaller(r *http.Request, c *connection, who auth.Principal) *http.Request {
-	caller := &request.Caller{Context: s.opts.Context, Principal: who, Host: c.address, Listener: s.Name(), Connection: c.id, API: r.Method}
-	return WithCaller(r, caller)
+func (s *Server) newCaller(r *http.Request, c *connection, who auth.Principal) *request.Caller {
+	return &request.Caller{Context: s.opts.Context, Principal: who, Host: c.address, Listener: s.Name(), Connection: c.id, API: r.Method}
 }
 
 // WithCaller returns a copy of a request for which CallerOf returns who.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -97,27 +98,28 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		}
 		site.Refuse(w, r, f.status, f.message)
 	}
-	if f := s.checkSource(r); f != nil {
+	if f := cmp.Or(s.checkSource(r), s.locate(r, c)); f != nil {
 		refuse(f)
 		return
 	}
-	if !s.begin(c) {
+	key, token := s.browser(w, r)
+	who, hasSession, f := s.visitor(r, c, key)
+	if f != nil {
+		refuse(f)
+		return
+	}
+	table, from := &s.logins, c.origin()
+	if who != nil {
+		table, from = &s.requests, who.Origin()
+	}
+	end, ok := s.begin(table, from)
+	if !ok {
 		refuse(errTooMany)
 		return
 	}
-	defer s.end(c)
-	key, token := s.browser(w, r)
-	who, hasSession := s.sessions.find(key, isOpened(r), time.Now())
-	known := hasSession
-	if !known {
-		var f *refusal
-		if who, known, f = s.withoutPassword(r, c); f != nil {
-			refuse(f)
-			return
-		}
-	}
+	defer end()
 	r = r.WithContext(context.WithValue(r.Context(), visitKey{}, visit{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
-	if f := readForm(w, r, known); f != nil {
+	if f := readForm(w, r, who != nil); f != nil {
 		refuse(f)
 		return
 	}
@@ -147,14 +149,23 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if !known || r.URL.Path == LoginPath {
+	if who == nil || r.URL.Path == LoginPath {
 		site.Public(w, r, 0, "")
 		return
 	}
-	if err := handle(s.opts.Handler, w, s.withCaller(r, c, who)); err != nil {
+	if err := handle(s.opts.Handler, w, WithCaller(r, who)); err != nil {
 		s.opts.Context.Logger.Error("a page of the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		site.Refuse(w, r, http.StatusInternalServerError, "the page failed; the broker's log says why")
 	}
+}
+
+// visitor returns the caller of a request to a Site, or nil if the client has to log in.
+func (s *Server) visitor(r *http.Request, c *connection, key sessionKey) (who *request.Caller, hasSession bool, f *refusal) {
+	if principal, ok := s.sessions.find(key, isOpened(r), time.Now()); ok {
+		return s.newCaller(r, c, principal), true, nil
+	}
+	who, f = s.withoutPassword(r, c)
+	return who, false, f
 }
 
 // readForm parses the query of a request and, for POST, a URL-encoded body of limited size. Then it takes the body away, so
@@ -244,11 +255,13 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, http.StatusForbidden, "this console accepts no passwords: see barnabas.http.login.listener")
 		return
 	}
-	if user == "" || len(user) > maxUserBytes || user == providerGuess {
+	if user == "" || len(user) > maxUserBytes {
 		site.Public(w, r, http.StatusUnauthorized, "the name or the password is wrong")
 		return
 	}
-	if !s.mayGuess(w, r, c, "form", user) {
+	if wait := s.guesses.begin(auth.NetworkOf(c.address), user, time.Now()); wait > 0 {
+		s.failed(c, "form", errTooManyGuesses)
+		site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 		return
 	}
 	who, f := s.checkPassword(r, c, "form", user, password)
@@ -261,17 +274,6 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		return
 	}
 	s.beginSession(w, r, before, who, r.PostForm.Get("next"))
-}
-
-// mayGuess applies the rate limit on failed logins to a login attempt. If it reports false, it has already refused the
-// request.
-func (s *Server) mayGuess(w http.ResponseWriter, r *http.Request, c *connection, mechanism, user string) bool {
-	wait := s.guesses.begin(auth.NetworkOf(c.address), user, time.Now())
-	if wait > 0 {
-		s.failed(c, mechanism, errTooManyGuesses)
-		s.opts.Site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
-	}
-	return wait <= 0
 }
 
 // beginSession answers a successful login. It gives the browser a new cookie, because an attacker may have planted the old

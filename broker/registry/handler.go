@@ -222,7 +222,7 @@ func (l versionList) writeTo(w io.Writer) {
 }
 
 func (c *call) work() work {
-	return work{c.h.turns, auth.Origin{Listener: c.who.Listener, Address: c.who.Host}, c.meter}
+	return work{c.h.turns, c.who.Origin(), c.meter}
 }
 
 // resource names the subject of a change for the audit log.

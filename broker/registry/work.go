@@ -7,10 +7,10 @@ import (
 )
 
 // Parsing and comparing hostile schemas can take tens of megabytes and milliseconds. So only a few requests do it at a
-// time, and client addresses are served in rotation.
+// time, and callers are served in rotation.
 const (
 	maxWorking = 2
-	maxWaiting = 64 // waiting requests per client address
+	maxWaiting = 64 // waiting requests per caller
 )
 
 // work runs costly functions for one client, each after waiting for one of the maxWorking slots. The zero value runs them
@@ -25,7 +25,7 @@ func (w work) do(fn func()) error {
 	defer w.meter.set(w.meter.set(false))
 	if w.turns != nil {
 		if !w.turns.Take(w.from) {
-			return errorf(http.StatusServiceUnavailable, "Too many pending schema comparisons from this address")
+			return errorf(http.StatusServiceUnavailable, "Too many pending schema comparisons of this user")
 		}
 		defer w.turns.Give()
 	}

@@ -18,6 +18,16 @@ type Caller struct {
 	Listener   string
 	Connection uint64
 	API        string // the name of the operation, for logs
+	Anonymous  bool   // the caller has not logged in, so its principal does not tell it from other callers
+}
+
+// Origin returns the key under which the caller's use of a shared limit is counted: its principal or, if it has not logged
+// in, its network.
+func (c *Caller) Origin() auth.Origin {
+	if c.Anonymous {
+		return auth.Origin{Address: auth.NetworkOf(c.Host)}
+	}
+	return auth.Origin{Principal: c.Principal}
 }
 
 // May reports whether the caller may do op to a resource. A refusal is logged and recorded.

@@ -18,7 +18,8 @@ import (
 const (
 	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
 	idleClient = time.Minute
-	// maxClients limits the Kafka clients that the callers from one network can have at a time; see package places.
+	// maxClients limits the Kafka clients that one principal can have at a time, one for each of its addresses; see
+	// package places.
 	maxClients = 64
 )
 
@@ -37,15 +38,16 @@ func identityOf(who *request.Caller) identity {
 type clients struct {
 	mu     sync.Mutex
 	of     map[identity]*client
-	places places.Places[netip.Addr] // counts the clients per IP network (auth.NetworkOf)
+	places places.Places[auth.Origin] // counts the clients by request.Caller.Origin
 	closed bool
 }
 
 // client is the Kafka client of a caller.
 type client struct {
 	*kgo.Client
-	users int       // the number of requests that are using the client
-	used  time.Time // when the last request finished with it
+	origin auth.Origin
+	users  int       // the number of requests that are using the client
+	used   time.Time // when the last request finished with it
 }
 
 func (c *clients) init() {
@@ -70,8 +72,9 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 	defer all.mu.Unlock()
 	found := all.of[id]
 	if found == nil {
-		all.closeIdle()
-		if network := auth.NetworkOf(id.host); all.closed || !all.places.Take(network) {
+		origin := c.who.Origin()
+		all.closeIdle(origin)
+		if all.closed || !all.places.Take(origin) {
 			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
 		}
 		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
@@ -79,10 +82,10 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
 			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 		if err != nil {
-			all.places.Add(auth.NetworkOf(id.host), -1)
+			all.places.Add(origin, -1)
 			return nil, nil, err
 		}
-		found = &client{Client: created}
+		found = &client{Client: created, origin: origin}
 		all.of[id] = found
 	}
 	found.users++
@@ -94,11 +97,12 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 	}, nil
 }
 
-// closeIdle closes clients that have been unused for longer than idleClient. It runs only before a new client is created,
-// so idle clients stay open until then, and never take the place of a new one. The caller holds the lock.
-func (c *clients) closeIdle() {
+// closeIdle runs before a client is created for an origin. It closes the clients that have been unused for longer than
+// idleClient, and unused clients of that origin for as long as it has no room. The caller holds the lock.
+func (c *clients) closeIdle(origin auth.Origin) {
 	for id, cl := range c.of {
-		if cl.users == 0 && time.Since(cl.used) > idleClient {
+		isInTheWay := cl.origin == origin && !c.places.HasRoom(origin, 1)
+		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
 			c.remove(id)
 		}
 	}
@@ -106,8 +110,8 @@ func (c *clients) closeIdle() {
 
 func (c *clients) remove(id identity) {
 	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
+	c.places.Add(c.of[id].origin, -1)
 	delete(c.of, id)
-	c.places.Add(auth.NetworkOf(id.host), -1)
 }
 
 func (c *clients) closeAll() {

@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,20 +8,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/places"
 )
 
 const (
 	// Each consumer instance may hold ownMemory bytes of records. Anything above that is charged to a pool of sharedMemory
-	// bytes that the instances of one client network share; see package places.
+	// bytes that the instances of one principal share; see package places.
 	ownMemory    = 4 << 20
 	sharedMemory = 256 << 20
 )
 
 // memory counts the bytes of records that all instances hold.
 type memory struct {
-	mu     sync.Mutex                // guards the accounts too
-	shared places.Places[netip.Addr] // bytes in use per IP network (auth.NetworkOf)
+	mu     sync.Mutex                 // guards the accounts too
+	shared places.Places[auth.Origin] // bytes in use by request.Caller.Origin
 }
 
 // account tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
@@ -33,9 +33,9 @@ type memory struct {
 // way, and if records that the client has already read were dropped, the consumer could skip them. So if those exceed the
 // limit, the instance is closed, and its group resumes at the committed offsets.
 type account struct {
-	all     *memory
-	network netip.Addr
-	end     func() // ends the instance; it is called at most once, in a goroutine of its own
+	all   *memory
+	owner auth.Origin
+	end   func() // ends the instance; it is called at most once, in a goroutine of its own
 
 	// Guarded by all.mu.
 	fetched int // bytes of the last fetch
@@ -79,7 +79,7 @@ func (a *account) keep(n int) {
 }
 
 func (a *account) hasRoomLocked(n int) bool {
-	return a.all.shared.HasRoom(a.network, a.fetched+a.polled+n-ownMemory-a.charged)
+	return a.all.shared.HasRoom(a.owner, a.fetched+a.polled+n-ownMemory-a.charged)
 }
 
 func (a *account) settleLocked() {
@@ -87,7 +87,7 @@ func (a *account) settleLocked() {
 	if a.closed {
 		due = 0
 	}
-	a.all.shared.Add(a.network, due-a.charged)
+	a.all.shared.Add(a.owner, due-a.charged)
 	a.charged = due
 }
 

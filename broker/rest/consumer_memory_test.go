@@ -1,12 +1,12 @@
 package rest
 
 import (
-	"net/netip"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -28,7 +28,7 @@ func TestInstancesOfANetworkShareTheirMemory(t *testing.T) {
 	ended := make(chan struct{})
 	var accounts []*account
 	newAccount := func() *account {
-		accounts = append(accounts, &account{all: &all, network: netip.MustParseAddr("10.0.0.1"), end: func() { close(ended) }})
+		accounts = append(accounts, &account{all: &all, owner: auth.Origin{Principal: auth.User("alice")}, end: func() { close(ended) }})
 		return accounts[len(accounts)-1]
 	}
 	large := protocol.Record{Value: make([]byte, 14<<20)}

@@ -22,7 +22,7 @@ import (
 const (
 	// idleInstance is how long a consumer instance may stay unused before it is closed.
 	idleInstance = 5 * time.Minute
-	// maxInstances limits the instances that the callers from one network can have at a time; see package places.
+	// maxInstances limits the instances that one principal can have at a time; see package places.
 	maxInstances = 64
 	// fetchBytes is the size limit of one fetch. A single larger batch is still fetched.
 	fetchBytes = 1 << 20
@@ -39,7 +39,7 @@ const (
 type consumers struct {
 	mu     sync.Mutex
 	of     map[instanceKey]*instance
-	places places.Places[netip.Addr] // counts the instances per IP network (auth.NetworkOf)
+	places places.Places[auth.Origin] // counts the instances by request.Caller.Origin
 	closed bool
 
 	memory memory
@@ -55,7 +55,7 @@ type instanceKey struct {
 // instance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
 type instance struct {
 	instanceKey
-	owner      identity
+	owner      auth.Origin
 	format     format
 	autoCommit bool
 	reset      kgo.Offset
@@ -103,7 +103,7 @@ func (c *call) createConsumer() (any, error) {
 	if len(req.Name) > maxNameBytes {
 		return nil, errorf(codeUnprocessable, "The name has more than %d bytes", maxNameBytes)
 	}
-	i := &instance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: identityOf(c.who), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
+	i := &instance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Origin(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
 	if i.name == "" {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
@@ -162,7 +162,7 @@ func (c *consumers) add(i *instance) error {
 	if c.of[i.instanceKey] != nil {
 		return errorf(codeInstanceExists, "Consumer instance with the specified ID already exists.")
 	}
-	if c.closed || !c.places.Take(auth.NetworkOf(i.owner.host)) {
+	if c.closed || !c.places.Take(i.owner) {
 		return errorf(http.StatusServiceUnavailable, "Too many concurrent consumers")
 	}
 	c.of[i.instanceKey] = i
@@ -176,7 +176,7 @@ func (c *consumers) remove(i *instance) {
 	there := c.of[i.instanceKey] == i
 	if there {
 		delete(c.of, i.instanceKey)
-		c.places.Add(auth.NetworkOf(i.owner.host), -1)
+		c.places.Add(i.owner, -1)
 	}
 	c.mu.Unlock()
 	if !there {
@@ -262,9 +262,9 @@ func (c *call) deleteConsumer() (any, error) {
 // start gives the instance a new client. The caller holds i.mu.
 func (i *instance) start(c *call, opts ...kgo.Opt) error {
 	i.stop()
-	h := c.h
-	a := &account{all: &h.consumers.memory, network: auth.NetworkOf(i.owner.host), end: func() {
-		h.opts.Logger.Warn("closing a REST consumer, because the consumers of its client network buffer too many records", "principal", i.principal.String(), "host", acl.HostText(i.owner.host), "group", i.group)
+	h, host := c.h, c.who.Host
+	a := &account{all: &h.consumers.memory, owner: i.owner, end: func() {
+		h.opts.Logger.Warn("closing a REST consumer, because the consumers of its user buffer too many records", "principal", i.principal.String(), "host", acl.HostText(host), "group", i.group)
 		h.consumers.remove(i)
 	}}
 	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a))

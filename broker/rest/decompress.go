@@ -22,7 +22,7 @@ const (
 
 var (
 	errLargeBatch = fmt.Errorf("a batch takes more than %d MiB when it is decompressed", batchMemory>>20)
-	errNoMemory   = errors.New("the consumers of this client network buffer too many records")
+	errNoMemory   = errors.New("the consumers of this user buffer too many records")
 	errNextFetch  = errors.New("the batch is left for a later fetch")
 )
 

@@ -24,7 +24,7 @@ import (
 const (
 	// patience is the time limit for the brokers to serve one HTTP request.
 	patience = 25 * time.Second
-	// maxBodyBytes limits the size of a request body. The HTTP server separately limits how many requests one client network
+	// maxBodyBytes limits the size of a request body. The HTTP server separately limits how many requests one caller
 	// may have in progress.
 	maxBodyBytes = 8 << 20
 	// maxListBytes limits the body of a request that carries no records. The limit is lower because the lists in such a

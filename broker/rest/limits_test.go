@@ -1,7 +1,10 @@
 package rest_test
 
 import (
+	"bufio"
+	"encoding/base64"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -18,7 +21,8 @@ import (
 func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Client, alice, bob caller) {
 	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "barnabas.http.listeners=HTTP://127.0.0.1:0")
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "barnabas.http.listeners=HTTP://127.0.0.1:0",
+		"barnabas.http.trusted.proxies=127.0.0.1", "group.initial.rebalance.delay.ms=0")
 	admin, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "admin", Pass: "a"}.AsMechanism()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
@@ -143,6 +147,67 @@ func TestClientKeepsNoNamesOfMissingTopics(t *testing.T) {
 	for _, r := range b.Requests() {
 		if strings.Count(r.Message, "missing") > 1 {
 			t.Errorf("%+v", r)
+		}
+	}
+}
+
+func TestUsersOfOneAddressHaveTheirOwnLimits(t *testing.T) {
+	_, _, alice, bob := guarded(t)
+	for range 64 {
+		bob.newInstance("billing", `{}`)
+	}
+	bob.do("POST", "/consumers/billing", jsonV2, `{}`, 503, "Too many")
+	alice.newInstance("billing", `{}`)
+
+	// A request is in progress from the status 100 on, since bob never sends its body.
+	for range 32 {
+		c, err := net.Dial("tcp", strings.TrimPrefix(bob.url, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		fmt.Fprintf(c, "POST /consumers/billing HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic %s\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n",
+			base64.StdEncoding.EncodeToString([]byte(bob.user+":"+bob.pass)))
+		if answer, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || answer.StatusCode != http.StatusContinue {
+			t.Fatal(answer, err)
+		}
+	}
+	bob.do("GET", "/topics", jsonV2, "", 503, "too many")
+	alice.do("GET", "/topics", jsonV2, "", 200, "orders")
+}
+
+// forwarded returns the status of a GET request that a proxy on 127.0.0.1 forwards for a client.
+func (c caller) forwarded(client, path string) int {
+	c.t.Helper()
+	r, _ := http.NewRequestWithContext(c.t.Context(), "GET", c.url+path, nil)
+	r.SetBasicAuth(c.user, c.pass)
+	r.Header.Set("X-Forwarded-For", client)
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	io.Copy(io.Discard, answer.Body) // the next request uses the same connection
+	return answer.StatusCode
+}
+
+func TestForwardedAddressCountsForACLsAndGuesses(t *testing.T) {
+	_, _, alice, _ := guarded(t)
+	const path = "/topics/orders/partitions"
+	for client, want := range map[string]int{"127.0.0.1": 200, "192.0.2.1": 403, "127.0.0.1, 192.0.2.1": 403, "unknown": 400} {
+		if got := alice.forwarded(client, path); got != want {
+			t.Errorf("forwarded for %s: status %d, want %d", client, got, want)
+		}
+	}
+	for n := 0; (caller{t, alice.url, "alice", fmt.Sprint(n)}).forwarded("192.0.2.2", path) != 429; n++ {
+		if n == 100 {
+			t.Fatal("guesses are not limited")
+		}
+	}
+	// More addresses than a user may have Kafka clients at a time.
+	for n := range 70 {
+		if got := alice.forwarded(fmt.Sprint("198.51.100.", n), "/brokers"); got != 200 {
+			t.Fatalf("address %d: status %d", n, got)
 		}
 	}
 }

@@ -9,15 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/registry/serde"
 )
 
 const (
 	// Converting one key or value with a schema can take tens of megabytes and milliseconds. So only a few conversions run
-	// at a time, and client addresses are served in rotation.
+	// at a time, and callers are served in rotation.
 	maxConverting = 4
-	maxWaiting    = 64 // per address; higher than the number of requests that one address can have in progress
+	maxWaiting    = 64 // per caller; higher than the number of requests that one caller can have in progress
 
 	// maxConvertedBytes limits the total size of one request's keys and values after they are encoded with their schemas.
 	// They can be larger than the request, because default values are filled in.
@@ -125,8 +124,8 @@ func (s *schemas) public(err error) error {
 // convert waits for a conversion slot (see maxConverting) and then calls f.
 func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 	turns := s.c.h.converting
-	if !turns.Take(auth.Origin{Listener: s.c.who.Listener, Address: s.c.who.Host}) {
-		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions from this address")
+	if !turns.Take(s.c.who.Origin()) {
+		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions of this user")
 	}
 	defer turns.Give()
 	if err := s.c.Context().Err(); err != nil {

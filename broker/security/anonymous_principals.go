@@ -32,7 +32,7 @@ func parseAddressPrincipals(text string) (addressPrincipals, error) {
 		if !ok {
 			return nil, fmt.Errorf("expected address/bits=Type:name but got %s", part)
 		}
-		prefix, err := parsePrefix(strings.TrimSpace(address))
+		prefix, err := config.ParseNetwork(strings.TrimSpace(address))
 		if err != nil {
 			return nil, err
 		}
@@ -49,25 +49,6 @@ func parseAddressPrincipals(text string) (addressPrincipals, error) {
 	}
 	slices.SortStableFunc(m, func(x, y addressPrincipal) int { return cmp.Compare(y.prefix.Bits(), x.prefix.Bits()) })
 	return m, nil
-}
-
-// parsePrefix reads a network or an address. The bits after the prefix must be 0: 10.1.2.3/8
-// may be a typing error for 10.1.2.3/32.
-func parsePrefix(text string) (netip.Prefix, error) {
-	if ip, err := netip.ParseAddr(text); err == nil && ip.Zone() == "" {
-		ip = ip.Unmap()
-		return netip.PrefixFrom(ip, ip.BitLen()), nil
-	}
-	prefix, err := netip.ParsePrefix(text)
-	switch {
-	case err != nil:
-		return prefix, fmt.Errorf("%s is neither a network, such as 10.1.0.0/16, nor an address", text)
-	case prefix != prefix.Masked():
-		return prefix, fmt.Errorf("%s has host bits set; the network is %s", text, prefix.Masked())
-	case prefix.Addr().Is4In6():
-		return prefix, fmt.Errorf("%s: write the network as an IPv4 one", text)
-	}
-	return prefix, nil
 }
 
 func readPrincipal(text string) (auth.Principal, error) {
