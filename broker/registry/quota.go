@@ -42,7 +42,7 @@ func (c *call) throttle() error {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
 		return nil
 	}
-	if wait := c.use(0); wait > 0 {
+	if wait := c.who.UseTime(quotaClientID, 0); wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-c.Context().Done():
@@ -57,14 +57,8 @@ func (c *call) throttle() error {
 func (c *call) charge() {
 	if c.meter != nil {
 		c.meter.set(false)
-		c.use(c.meter.used)
+		c.who.UseTime(quotaClientID, c.meter.used)
 	}
-}
-
-// use counts some time against the caller's quota, and returns how long the caller has to wait.
-func (c *call) use(d time.Duration) time.Duration {
-	client := quota.Client{Address: c.who.Host}
-	return client.Record(c.who.Context.Quotas, quota.Request, c.who.Principal.Name, quotaClientID, d.Seconds()*100, time.Now())
 }
 
 // change calls Store.change, and charges only the time spent in the function decide to the caller's quota.

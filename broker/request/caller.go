@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/quota"
 )
 
 // Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. It has the rights
@@ -28,6 +29,13 @@ func (c *Caller) Origin() auth.Origin {
 		return auth.Origin{Address: auth.NetworkOf(c.Host)}
 	}
 	return auth.Origin{Principal: c.Principal}
+}
+
+// UseTime charges working time to the caller's request_percentage quota under a client id. It returns how long the caller
+// has to wait, which is at most one quota window.
+func (c *Caller) UseTime(clientID string, d time.Duration) time.Duration {
+	client := quota.Client{Address: c.Host}
+	return client.Record(c.Context.Quotas, quota.Request, c.Principal.Name, clientID, d.Seconds()*100, time.Now())
 }
 
 // May reports whether the caller may do op to a resource. A refusal is logged and recorded.

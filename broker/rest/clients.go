@@ -16,6 +16,8 @@ import (
 )
 
 const (
+	// clientID is the client id under which quotas and the audit record know this API.
+	clientID = "barnabas-rest"
 	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
 	idleClient = time.Minute
 	// maxClients limits the Kafka clients that one principal can have at a time, one for each of its addresses; see
@@ -58,7 +60,7 @@ func (c *clients) init() {
 func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 	caller := *who // copied, because the client outlives the HTTP request
 	return append([]kgo.Opt{
-		kgo.SeedBrokers(Self), kgo.ClientID("barnabas-rest"), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
 			return h.opts.Dial(ctx, &caller, address)
 		}),

@@ -22,7 +22,7 @@ func fetchInto(t *testing.T, a *account, codec protocol.Codec, records ...protoc
 	return p
 }
 
-func TestInstancesOfANetworkShareTheirMemory(t *testing.T) {
+func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	var all memory
 	all.shared.Most = 40 << 20
 	ended := make(chan struct{})

@@ -3,12 +3,15 @@ package rest
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/pattern"
 )
 
@@ -34,6 +37,12 @@ func (c *call) subscribe() (any, error) {
 	return with(c, func(i *instance) (any, error) {
 		if len(i.assigned) > 0 {
 			return nil, errorf(http.StatusConflict, "Subscription to topics, partitions and pattern are mutually exclusive.")
+		}
+		if !c.who.May(acl.Read, acl.Group(i.group)) {
+			return nil, errorf(codeForbidden, "Not authorized to read in the group %.300s", i.group)
+		}
+		if err := c.checkRead(req.Topics...); err != nil {
+			return nil, err
 		}
 		opts := []kgo.Opt{kgo.ConsumerGroup(i.group), kgo.ConsumeTopics(req.Topics...)}
 		if req.Pattern != "" {
@@ -84,6 +93,9 @@ func (c *call) assign() (any, error) {
 	return with(c, func(i *instance) (any, error) {
 		if len(i.topics) > 0 || i.pattern != "" {
 			return nil, errorf(http.StatusConflict, "Subscription to topics, partitions and pattern are mutually exclusive.")
+		}
+		if err := c.checkRead(slices.Sorted(maps.Keys(topics))...); err != nil {
+			return nil, err
 		}
 		committed, err := asking(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
 			return a.FetchOffsets(ctx, i.group)

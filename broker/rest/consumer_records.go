@@ -13,8 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-broker/barnabas/acl"
 )
 
 type recordV2 struct {
@@ -82,7 +80,13 @@ func (c *call) acceptedFormat() string {
 func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	fetches := i.client.PollRecords(ctx, 10_000)
+	// A poll whose context has ended takes nothing from the client. A poll without a context takes what is there.
+	var noWait context.Context
+	fetches := i.client.PollRecords(noWait, maxPollRecords)
+	i.errors.count.Store(0)
+	if len(fetches) == 0 {
+		fetches = i.client.PollRecords(ctx, maxPollRecords)
+	}
 	if i.pending = fetches.Records(); len(i.pending) > 0 {
 		i.account.hold()
 	} else {
@@ -108,12 +112,18 @@ func (i *instance) answer(c *call, most int) (any, error) {
 		return nil, err
 	}
 	out, size := []recordV2{}, 0
-	for _, r := range i.pending {
+	for n, r := range i.pending {
 		if size+len(r.Key)+len(r.Value) > most && len(out) > 0 {
 			break
 		}
-		if err := i.checkHost(c, acl.Topic(r.Topic)); err != nil {
-			return nil, err
+		if schemas.throttle > 0 && i.format.hasSchemas() && len(out) > 0 {
+			break // waiting for the quota at each record could take longer than the request may
+		}
+		// The records may have been fetched minutes ago, or for another address. The caller's present rights decide.
+		if n == 0 || r.Topic != i.pending[n-1].Topic {
+			if err := c.checkRead(r.Topic); err != nil {
+				return nil, err
+			}
 		}
 		key, keyErr := i.format.encode(r.Key, schemas)
 		value, err := i.format.encode(r.Value, schemas)

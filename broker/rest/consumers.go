@@ -26,12 +26,15 @@ const (
 	maxInstances = 64
 	// fetchBytes is the size limit of one fetch. A single larger batch is still fetched.
 	fetchBytes = 1 << 20
+	// metadataPause is how often the Kafka client of an instance asks again for topics that are missing or refused.
+	metadataPause = time.Second
 	// Creating an instance requires no permission, so the request data that it stores must be limited.
 	maxNameBytes  = 1000
 	maxTopics     = 1000
 	maxPartitions = 10_000
 
 	defaultPollTime = time.Second
+	maxPollRecords  = 10_000
 	maxPollBytes    = 4 << 20
 )
 
@@ -62,12 +65,13 @@ type instance struct {
 	pollTime   time.Duration
 	expiry     *time.Timer
 
-	mu       sync.Mutex  // held during a request
-	client   *kgo.Client // nil without a subscription or an assignment
-	account  *account    // tracks the Kafka client's memory
-	host     netip.Addr  // the address whose ACLs apply to the Kafka client
-	topics   []string    // the subscribed topics
-	pattern  string      // the subscribed topic pattern
+	mu       sync.Mutex    // held during a request
+	client   *kgo.Client   // nil without a subscription or an assignment
+	account  *account      // tracks the Kafka client's memory
+	errors   *queuedErrors // counts the errors that wait for a poll
+	host     netip.Addr    // the address whose ACLs apply to the Kafka client
+	topics   []string      // the subscribed topics
+	pattern  string        // the subscribed topic pattern
 	assigned []topicPartition
 	pending  []*kgo.Record // fetched, and not returned yet
 	consumed kadm.Offsets  // for each partition, the offset after the last record returned
@@ -235,20 +239,21 @@ func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) 
 		return answer, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
 	defer i.expiry.Reset(idleInstance)
-	if err := i.checkHost(c, acl.Group(i.group)); err != nil {
-		return answer, err
+	// ACLs can name addresses, so a Kafka client that was created for another address may have rights that the caller lacks.
+	if i.client != nil && i.host != c.who.Host && !c.who.May(acl.Read, acl.Group(i.group)) {
+		return answer, errorf(codeForbidden, "The user may not use this instance from this address")
 	}
 	return f(i)
 }
 
-// checkHost returns an error if the instance's Kafka client was created for a different address than the caller's, and the
-// caller may not read the resource from its own address. ACLs can name addresses, so the Kafka client may have rights that
-// the caller lacks. The caller holds i.mu.
-func (i *instance) checkHost(c *call, resource acl.Resource) error {
-	if i.client == nil || i.host == c.who.Host || c.who.May(acl.Read, resource) {
-		return nil
+// checkRead returns an error unless the caller may read all the topics now.
+func (c *call) checkRead(topics ...string) error {
+	for _, topic := range topics {
+		if !c.who.May(acl.Read, acl.Topic(topic)) {
+			return errorf(codeForbidden, "Not authorized to read the topic %.300s", topic)
+		}
 	}
-	return errorf(codeForbidden, "The user may not use this instance from this address")
+	return nil
 }
 
 func (c *call) deleteConsumer() (any, error) {
@@ -263,16 +268,21 @@ func (c *call) deleteConsumer() (any, error) {
 func (i *instance) start(c *call, opts ...kgo.Opt) error {
 	i.stop()
 	h, host := c.h, c.who.Host
-	a := &account{all: &h.consumers.memory, owner: i.owner, end: func() {
-		h.opts.Logger.Warn("closing a REST consumer, because the consumers of its user buffer too many records", "principal", i.principal.String(), "host", acl.HostText(host), "group", i.group)
-		h.consumers.remove(i)
-	}}
-	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a))
-	client, err := kgo.NewClient(c.h.options(c.who, append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.ConsumeResetOffset(i.reset),
-		kgo.FetchMaxWait(500*time.Millisecond))...)...)
+	end := func(reason string) func() {
+		return func() {
+			h.opts.Logger.Warn("closing a REST consumer", "reason", reason, "principal", i.principal.String(), "host", acl.HostText(host), "group", i.group)
+			h.consumers.remove(i)
+		}
+	}
+	a := &account{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
+	queued := &queuedErrors{end: end("the brokers refuse it, and it is not asked for records")}
+	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a), kgo.WithLogger(queued))
+	opts = append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.FetchMaxWait(500*time.Millisecond))
+	opts = append(opts, kgo.ConsumeResetOffset(i.reset), kgo.MetadataMinAge(metadataPause))
+	client, err := kgo.NewClient(h.options(c.who, opts...)...)
 	if err != nil {
 		return err
 	}
-	i.client, i.account, i.host, i.consumed = client, a, c.who.Host, kadm.Offsets{}
+	i.client, i.account, i.errors, i.host, i.consumed = client, a, queued, host, kadm.Offsets{}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
@@ -17,8 +19,9 @@ func TestAbandonedRequestTakesNoRecords(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	h := &Handler{opts: Options{Registry: func(*request.Caller) (*sr.Client, error) { return nil, nil }}}
+	who := &request.Caller{Context: &request.Context{Access: acl.AllowAll{}, Quotas: quota.NewManager(quota.Options{})}}
 	i := &instance{format: formatBinary, pending: []*kgo.Record{{Topic: "orders"}}, consumed: kadm.Offsets{}}
-	i.answer(&call{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), w: httptest.NewRecorder(), h: h}, maxPollBytes)
+	i.answer(&call{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), w: httptest.NewRecorder(), h: h, who: who}, maxPollBytes)
 	if len(i.pending) != 1 || len(i.consumed) != 0 {
 		t.Errorf("%d records are left, and %v would be committed", len(i.pending), i.consumed)
 	}

@@ -50,11 +50,12 @@ const Self = "this-broker:1"
 
 // Handler is the HTTP API. Its requests come from a [httpapi.Server].
 type Handler struct {
-	opts       Options
-	mux        http.ServeMux
-	clients    clients
-	consumers  consumers
-	converting *auth.Turns // limits concurrent conversions with schemas; see maxConverting
+	opts         Options
+	mux          http.ServeMux
+	clients      clients
+	consumers    consumers
+	converting   *auth.Turns // limits concurrent conversions with schemas; see maxConverting
+	convertingOf slots       // by caller; see maxConvertingOf
 }
 
 // call is one request.
@@ -68,6 +69,7 @@ type call struct {
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
 	h := &Handler{opts: opts, converting: auth.NewTurns(maxConverting, maxWaiting)}
+	h.convertingOf.size = maxConvertingOf
 	h.clients.init()
 	h.consumers.init()
 	for pattern, answer := range map[string]func(*call) (any, error){

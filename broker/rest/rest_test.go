@@ -187,8 +187,7 @@ func TestCallersOfHTTPHaveTheirOwnRights(t *testing.T) {
 	alice.do("POST", "/topics/orders", avroV2, withSchema, 200, `"value_schema_id":1`)
 	instance := alice.newInstance("billing", `{"auto.offset.reset":"earliest"}`)
 	bob.do("DELETE", instance, jsonV2, "", 404, "40403")
-	alice.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
-	alice.do("GET", instance+"/records?timeout=3000", binaryV2, "", 403, "40301")
+	alice.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 403, "40301")
 }
 
 // The broker that is asked leads a third of the partitions, and may not coordinate the group.

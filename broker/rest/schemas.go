@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -15,8 +16,9 @@ import (
 const (
 	// Converting one key or value with a schema can take tens of megabytes and milliseconds. So only a few conversions run
 	// at a time, and callers are served in rotation.
-	maxConverting = 4
-	maxWaiting    = 64 // per caller; higher than the number of requests that one caller can have in progress
+	maxConverting   = 4
+	maxConvertingOf = 2  // of one caller
+	maxWaiting      = 64 // per caller; higher than the number of requests that one caller can have in progress
 
 	// maxConvertedBytes limits the total size of one request's keys and values after they are encoded with their schemas.
 	// They can be larger than the request, because default values are filled in.
@@ -45,7 +47,8 @@ type schemas struct {
 	registry  *sr.Client
 	codecs    *serde.Schemas
 	chosen    map[schemaChoice]chosen
-	converted int // total bytes encoded so far; see maxConvertedBytes
+	converted int           // total bytes encoded so far; see maxConvertedBytes
+	throttle  time.Duration // how long the next conversion must wait, because the caller is over its quota
 }
 
 type chosen struct {
@@ -58,7 +61,7 @@ func (c *call) schemas() (*schemas, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &schemas{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosen{}}, nil
+	return &schemas{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosen{}, throttle: c.who.UseTime(clientID, 0)}, nil
 }
 
 // codec returns the codec of a schema. choice.Subject must be set.
@@ -121,8 +124,20 @@ func (s *schemas) public(err error) error {
 	return errorf(codeInvalidSchema, "%s", refusal.Message)
 }
 
-// convert waits for a conversion slot (see maxConverting) and then calls f.
+// convert waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's
+// request_percentage quota. A caller that is over it waits first, without a slot.
 func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
+	if s.throttle > 0 {
+		select {
+		case <-time.After(s.throttle):
+		case <-s.c.Context().Done():
+		}
+	}
+	release, err := s.c.h.convertingOf.take(s.c.Context(), s.c.who.Origin())
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	turns := s.c.h.converting
 	if !turns.Take(s.c.who.Origin()) {
 		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions of this user")
@@ -131,7 +146,9 @@ func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 	if err := s.c.Context().Err(); err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	converted, err := f()
+	s.throttle = s.c.who.UseTime(clientID, time.Since(began))
 	if err != nil {
 		return nil, errorf(codeConversion, "%.1000s", err)
 	}

@@ -5,19 +5,21 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// asking calls f with an admin client that has the caller's rights.
+// asking calls f with an admin client that has the caller's rights. The context bypasses the client's metadata cache, which
+// may predate the creation of a topic, and which would add an earlier refusal of one topic to the list of all.
 func asking[T any](c *call, f func(context.Context, *kadm.Client) (T, error)) (answer T, err error) {
 	client, done, err := c.client()
 	if err != nil {
 		return answer, err
 	}
 	defer done()
-	return f(c.Context(), kadm.NewClient(client))
+	return f(kadm.WithAuthorizedOps(c.Context()), kadm.NewClient(client))
 }
 
 // topicDetail returns the topic that the path names.
@@ -91,6 +93,9 @@ func (c *call) topic() (any, error) {
 	}
 	settings, err := asking(c, func(ctx context.Context, a *kadm.Client) (map[string]string, error) {
 		settings := map[string]string{}
+		if !c.who.Sees(acl.DescribeConfigs, acl.Topic(t.Topic)) {
+			return settings, nil
+		}
 		described, err := a.DescribeTopicConfigs(ctx, t.Topic)
 		if err != nil {
 			return nil, err

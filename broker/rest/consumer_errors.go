@@ -1,0 +1,30 @@
+package rest
+
+import (
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// maxQueuedErrors limits the errors that a Kafka client keeps for the next poll. They take about 1 MiB.
+const maxQueuedErrors = 4096
+
+// queuedErrors counts the errors that the Kafka client of an instance has queued since its last poll. A client that is
+// refused its group or its topics tries again for ever, and queues an error for each topic at each try, without a limit.
+//
+// The library has no hook for this queue, but logs each addition. So queuedErrors is the client's [kgo.Logger].
+// TestRefusedConsumerEndsIfItIsNotPolled fails if the message changes.
+type queuedErrors struct {
+	count atomic.Int64
+	end   func() // ends the instance; it is called in a goroutine of its own
+}
+
+// Level implements [kgo.Logger].
+func (*queuedErrors) Level() kgo.LogLevel { return kgo.LogLevelInfo }
+
+// Log implements [kgo.Logger].
+func (q *queuedErrors) Log(_ kgo.LogLevel, message string, _ ...any) {
+	if message == "injecting fake fetch with an error" && q.count.Add(1) == maxQueuedErrors {
+		go q.end()
+	}
+}
