@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/console"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/peers"
@@ -27,9 +26,10 @@ var envelopeAPI = api{
 }
 
 // handleEnvelope, key 58, v0: another broker declares that it will send all later requests on this connection on behalf of a
-// client that has logged in to that broker's web console. Those requests are authorized as that client. Needs ClusterAction.
+// client that has logged in to that broker's web console or REST API. Those requests are authorized as that client. Needs ClusterAction.
 // Unless the brokers authenticate with a cluster secret, the other broker must also be a super user. Otherwise it could gain
-// rights by naming a client that has more rights than it does.
+// rights by naming a client that has more rights than it does. A session of a delegation token is refused, because the
+// new session would outlive the token.
 //
 // If the connection already acts on behalf of a client, an Envelope request that carries data is a query from the web
 // console (see answerConsole).
@@ -39,20 +39,25 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 		return
 	}
 	resp := kmsg.NewPtrEnvelopeResponse()
-	who, address, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))
+	who, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
+	case r.Session.TokenID != "" || r.Session.IsRepresented():
+		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
 	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || !h.ByProof && !h.isSuper(r):
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
-	case err != nil || who.Type == request.NodePrincipal.Type:
+	case err != nil || who.Principal.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
 		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
-			if err := (connections{h}).Authenticated(r.Conn, &server.Authentication{Mechanism: "ENVELOPE", Principal: who, Previous: r.Session.Principal}); err != nil {
+			if err := (connections{h}).Authenticated(r.Conn, &server.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal}); err != nil {
 				r.HangUp(err)
 				return
 			}
 		}
-		r.Conn.Represent(server.Represented{Principal: who, Address: address, Listener: config.ConsoleListener, Endpoints: h.clientListener()})
+		if err := r.Conn.Represent(server.Represented{Principal: who.Principal, Address: who.Address, Listener: who.Listener, Endpoints: h.clientListener()}); err != nil {
+			r.HangUp(err)
+			return
+		}
 	}
 	r.Reply(resp)
 }
@@ -111,11 +116,11 @@ func (c represented) dial(ctx context.Context, who *request.Caller, address stri
 	case c.NodeID:
 		return c.Sockets.Attach(server.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: listener})
 	}
-	return c.peers.DialFor(ctx, id, interbroker.Represented{Principal: who.Principal, Address: who.Host, ClientID: "barnabas-rest"})
+	return c.peers.DialFor(ctx, id, interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: "barnabas-rest"})
 }
 
 func (c represented) connect(ctx context.Context, who *request.Caller, broker int32) (console.Conn, error) {
-	client := interbroker.Represented{Principal: who.Principal, Address: who.Host, ClientID: "barnabas-console", MaxResponse: console.MaxResponseBytes}
+	client := interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: "barnabas-console", MaxResponse: console.MaxResponseBytes}
 	if broker != c.NodeID {
 		return c.peers.ConnectFor(ctx, broker, client)
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -18,9 +20,14 @@ import (
 type Represented struct {
 	Principal   auth.Principal
 	Address     netip.Addr // the client's IP address, which ACLs may match
+	Listener    string     // the HTTP listener at which the client has logged in, for the audit record
 	ClientID    string
 	MaxResponse int // the largest response to read, in bytes; 0: maxResponseBytes
 }
+
+// listenerTag is our tagged field of DefaultPrincipalData, a string with Represented.Listener. It is far from the tags that
+// Apache Kafka may assign.
+const listenerTag = 10_000
 
 // errBadEnvelope is the error for an Envelope request that does not identify a client.
 var errBadEnvelope = protocol.Errorf(protocol.ErrInvalidRequest, "the envelope names no client")
@@ -33,23 +40,36 @@ func (r *Represented) envelope() *kmsg.EnvelopeRequest {
 	e.RequestPrincipal = []byte{0, 0} // version 0 of DefaultPrincipalData
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Type)
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Name)
-	e.RequestPrincipal = append(e.RequestPrincipal, 0, 0) // no delegation token was used; no tagged fields
+	e.RequestPrincipal = append(e.RequestPrincipal, 0, 1) // no delegation token was used; one tagged field
+	listener := protocol.AppendString(nil, true, r.Listener)
+	e.RequestPrincipal = protocol.AppendUvarint(e.RequestPrincipal, listenerTag)
+	e.RequestPrincipal = protocol.AppendUvarint(e.RequestPrincipal, uint32(len(listener)))
+	e.RequestPrincipal = append(e.RequestPrincipal, listener...)
 	e.ClientHostAddress = r.Address.Unmap().AsSlice()
 	return e
 }
 
-// ReadEnvelope returns the client that an envelope names.
-func ReadEnvelope(e *kmsg.EnvelopeRequest) (auth.Principal, netip.Addr, error) {
+// ReadEnvelope returns the client that an envelope names: its principal, address and listener. The listener is CONSOLE if
+// the envelope names none.
+func ReadEnvelope(e *kmsg.EnvelopeRequest) (Represented, error) {
 	r := protocol.NewReader(e.RequestPrincipal)
 	version := r.Int16()
 	who := auth.Principal{Type: string(r.String(true)), Name: string(r.String(true))}
 	byToken := r.Bool()
-	r.SkipTags()
+	listener := config.ConsoleListener
+	for n := r.TagCount(); n > 0 && r.Err() == nil; n-- {
+		if tag, value := r.Tag(); tag == listenerTag {
+			listener = string(value.String(true))
+		}
+	}
+	if !slices.Contains([]string{"HTTP", "HTTPS", config.ConsoleListener}, listener) {
+		return Represented{}, errBadEnvelope
+	}
 	address, ok := netip.AddrFromSlice(e.ClientHostAddress)
 	if r.Err() != nil || r.Remaining() > 0 || version != 0 || byToken || who.Type == "" || who.Name == "" || !ok || len(e.RequestData) > 0 {
-		return auth.Principal{}, netip.Addr{}, errBadEnvelope
+		return Represented{}, errBadEnvelope
 	}
-	return who, address.Unmap(), nil
+	return Represented{Principal: who, Address: address.Unmap(), Listener: listener}, nil
 }
 
 // ConnectFor connects to another broker in order to send requests on behalf of a client.

@@ -23,6 +23,9 @@ const (
 	// maxClients limits the Kafka clients that one principal can have at a time, one for each of its addresses; see
 	// package places.
 	maxClients = 64
+	// maxDialing limits the connections that are being opened to one broker. Until such a connection has named its caller,
+	// it counts for this broker's address in max.connections.per.ip.
+	maxDialing = 4
 )
 
 // identity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
@@ -62,6 +65,11 @@ func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			release, err := h.dialing.take(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			defer release()
 			return h.opts.Dial(ctx, &caller, address)
 		}),
 	}, more...)

@@ -56,6 +56,7 @@ type Handler struct {
 	consumers    consumers
 	converting   *auth.Turns // limits concurrent conversions with schemas; see maxConverting
 	convertingOf slots       // by caller; see maxConvertingOf
+	dialing      slots       // by address of a broker; see maxDialing
 }
 
 // call is one request.
@@ -69,7 +70,7 @@ type call struct {
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
 	h := &Handler{opts: opts, converting: auth.NewTurns(maxConverting, maxWaiting)}
-	h.convertingOf.size = maxConvertingOf
+	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init()
 	for pattern, answer := range map[string]func(*call) (any, error){

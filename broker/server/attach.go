@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 )
@@ -34,10 +35,34 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 	return near, nil
 }
 
-// Represent attributes all later requests on the connection to a represented client. It may be called only by a handler,
-// before that handler returns, and with no other request in flight.
-func (c *Conn) Represent(r Represented) {
+// Represent attributes all later requests on the connection to a represented client. The connection counts for the client's
+// address from then on, and no longer for the sender's. Represent fails if that exceeds a limit on connections; the caller
+// must close the connection then.
+//
+// It may be called once, only by a handler, before that handler returns, and with no other request in flight.
+func (c *Conn) Represent(r Represented) error {
+	if err := c.server.recount(c, r.Address); err != nil {
+		if skipped, ok := c.server.options.Repeats.Say(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
+			c.logger().Info("rejected a connection for a client of another broker", "reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
+		}
+		return err
+	}
 	c.session.Store(&Session{Principal: r.Principal, Host: r.Address, Listener: r.listener(c.server)})
+	return nil
+}
+
+// recount counts a connection for a represented client. It holds s.mu, so that forget sees the address that is counted.
+func (s *Server) recount(c *Conn, client netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isOpen := s.conns[c]; !isOpen {
+		return net.ErrClosed
+	}
+	if err := s.connections.represent(c.listener.name, c.address(), client); err != nil {
+		return err
+	}
+	c.represents = client
+	return nil
 }
 
 // IsRepresented reports whether the client has authenticated elsewhere; see [Represented].

@@ -58,6 +58,9 @@ type Conn struct {
 	peer     netip.AddrPort
 	id       uint64
 
+	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
+	represents netip.Addr
+
 	// The transport: tcp, or TLS over it. Changed once, with mu held, before the first byte is
 	// read or written.
 	net net.Conn

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"net"
@@ -22,6 +23,9 @@ import (
 // If there are several listeners, the limits for the whole broker do not apply to the inter-broker listener. If a new
 // connection on that listener takes the total above max.connections, the least recently active connections of other
 // listeners are closed.
+//
+// A connection on which another broker represents a client counts for that client's address. Such connections may take at
+// most half of max.connections, so that the brokers have room for their own.
 //
 // Lock order: mu is a leaf.
 type connectionLimits struct {
@@ -55,6 +59,7 @@ type listenerLimit struct {
 	perSecond   int // max.connection.creation.rate
 	interBroker bool
 	count       int
+	represented int // the part of count that other brokers have opened for their clients
 	rate        connectionRate
 }
 
@@ -198,17 +203,49 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	if l.closed {
 		return connectionsClosed, false
 	}
-	most, ok := l.overrides[ip]
-	if !ok {
-		most = l.settings.MaxConnectionsPerIP
-	}
-	if l.perIP[ip] >= most {
+	if l.perIP[ip] >= l.maxOf(ip) {
 		return connectionRefused, false
 	}
 	l.perIP[ip]++
 	own.count++
 	l.total++
 	return connectionServed, l.total > l.maxConnections()
+}
+
+// maxOf returns how many connections an address may have.
+func (l *connectionLimits) maxOf(ip netip.Addr) int {
+	if most, ok := l.overrides[ip]; ok {
+		return most
+	}
+	return l.settings.MaxConnectionsPerIP
+}
+
+// represent moves an admitted connection from the address of another broker to that of its client. If it fails, nothing
+// has changed.
+func (l *connectionLimits) represent(listener string, broker, client netip.Addr) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := l.listeners[listener]
+	switch {
+	case client != broker && l.perIP[client] >= l.maxOf(client):
+		return errors.New("the client's address has reached max.connections.per.ip")
+	case own.represented >= min(own.max, l.maxConnections())/2:
+		return errors.New("clients of other brokers have half of max.connections")
+	}
+	own.represented++
+	l.perIP[client]++
+	if l.perIP[broker]--; l.perIP[broker] == 0 {
+		delete(l.perIP, broker)
+	}
+	return nil
+}
+
+// representedGone is gone for a connection that represent has moved.
+func (l *connectionLimits) representedGone(listener string, client netip.Addr) {
+	l.mu.Lock()
+	l.listeners[listener].represented--
+	l.mu.Unlock()
+	l.gone(listener, client)
 }
 
 // maxConnections returns how many connections there may be in all.

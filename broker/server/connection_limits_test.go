@@ -247,3 +247,29 @@ func TestChangedLimitsLetWaitersGo(t *testing.T) {
 		<-done
 	})
 }
+
+func TestRepresentedClientsLeaveConnectionsToBrokers(t *testing.T) {
+	l := limitsOf(Settings{MaxConnections: 6, MaxConnectionsPerIP: 2}, oneListener("A"))
+	first, second := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+	for i, tt := range []struct {
+		client netip.Addr
+		want   bool
+	}{{first, true}, {first, true}, {first, false}, {second, true}, {second, false}} {
+		if v, _ := l.admit("A", here); v != connectionServed {
+			t.Fatalf("%d: the broker's address is refused", i)
+		}
+		err := l.represent("A", here, tt.client)
+		if (err == nil) != tt.want {
+			t.Fatalf("%d: %v", i, err)
+		}
+		if err != nil {
+			l.gone("A", here)
+		}
+	}
+	for _, client := range []netip.Addr{first, first, second} {
+		l.representedGone("A", client)
+	}
+	if l.total != 0 || len(l.perIP) != 0 || l.listeners["A"].represented != 0 {
+		t.Errorf("still counted: %d, %v, %+v", l.total, l.perIP, l.listeners["A"])
+	}
+}

@@ -201,10 +201,15 @@ func (s *Server) forget(c *Conn) {
 	_, known := s.conns[c]
 	delete(s.conns, c)
 	s.mu.Unlock()
-	if known && !c.listener.attached {
-		s.unauthenticated.leave(c)
-		s.connections.gone(c.listener.name, c.address())
+	if !known || c.listener.attached {
+		return
 	}
+	s.unauthenticated.leave(c)
+	if c.represents.IsValid() { // constant, now that the connection is not in s.conns
+		s.connections.representedGone(c.listener.name, c.represents)
+		return
+	}
+	s.connections.gone(c.listener.name, c.address())
 }
 
 // closeExcess closes connections beyond max.connections, the least recently active first. Connections of the
