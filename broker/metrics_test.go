@@ -200,8 +200,9 @@ It answers GET and HEAD only and changes nothing. It asks for no password: leave
 put something before it that does. Requests whose Host header is neither an address of this port nor the
 name of this machine are refused with 421, so that no web page can read it through a name of its own.
 Where the port is bound to an address that other machines reach, they get metrics and probes. Profiles and ACLs are
-for this machine, at localhost: use ssh or ` + "`kubectl port-forward`" + `. A proxy on this machine, such as the sidecar of a service
-mesh, opens them to all whom it lets through.
+for this machine, at localhost: use ssh or ` + "`kubectl port-forward`" + `. Both ends of the connection must be loopback addresses,
+and the request must have no header of a proxy, such as X-Forwarded-For. That keeps out a sidecar that connects to the address
+of its pod. A TCP forwarder that connects to localhost looks like a local program: with one, set ` + "`barnabas.admin.debug.enable=false`" + `.
 
 Where Kafka has a metric, it has the name here that Prometheus' JMX exporter gives it with the rules most
 dashboards are written for: the bean's domain, type and name in lower case, counters with ` + "`_total`" + ` for the

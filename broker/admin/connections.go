@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -111,14 +112,17 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// isLocal reports whether the request comes from this machine: from a loopback address, or from the only address that
-// the port is bound to. Other addresses of this machine do not count. A forwarder such as rootless Podman's may use them
-// as the source address of all connections from other machines.
-func (s *Server) isLocal(r *http.Request) bool {
-	remote, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return false
-	}
-	from, bound := remote.Addr().Unmap(), addressOf(s.listener.Addr())
-	return from.IsLoopback() || from == bound && !bound.IsUnspecified()
+// proxyHeaders are headers that an HTTP proxy adds to the requests that it forwards.
+var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
+
+// isLocal reports whether the request comes from a program on this machine: both ends of its connection are loopback
+// addresses, and it has no header of a proxy. The source address alone proves nothing. The sidecar of a service mesh, or a
+// forwarder such as rootless Podman's, connects from loopback or from this machine's address on behalf of other machines.
+//
+// A TCP forwarder that connects to a loopback address cannot be told from a local program; see Options.NoDebug.
+func isLocal(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	to, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	isProxied := slices.ContainsFunc(proxyHeaders, func(name string) bool { return r.Header[name] != nil })
+	return err == nil && from.Addr().Unmap().IsLoopback() && addressOf(to).IsLoopback() && !isProxied
 }

@@ -42,6 +42,7 @@ type Options struct {
 	Address string       // host:port; port 0 takes a free one
 	Version string       // version of this program
 	Logger  *slog.Logger // default: discard
+	NoDebug bool         // profiles and /acls/unused are not served, not even to this machine
 }
 
 // Server is an open administration port.
@@ -51,6 +52,7 @@ type Server struct {
 	version  string
 	host     string // host part of Options.Address
 	loopback bool   // only this machine reaches the port
+	noDebug  bool   // see Options.NoDebug
 	started  time.Time
 	broker   atomic.Pointer[Broker]
 	forming  atomic.Int64 // Unix time in nanoseconds of the last SetForming
@@ -71,7 +73,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("administration port: %w", err)
 	}
-	s := &Server{listener: listener, version: opts.Version, host: host, started: time.Now(), slots: make(chan struct{}, maxRequests)}
+	s := &Server{listener: listener, version: opts.Version, host: host, noDebug: opts.NoDebug, started: time.Now(), slots: make(chan struct{}, maxRequests)}
 	s.server = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: headerTimeout,
@@ -153,7 +155,11 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "the Host header names another server: use an address of this one", http.StatusMisdirectedRequest)
 			return
 		}
-		if !isPublic(r.URL.Path) && !s.isLocal(r) {
+		if !isPublic(r.URL.Path) && s.noDebug {
+			http.Error(w, "this path is turned off by barnabas.admin.debug.enable=false", http.StatusForbidden)
+			return
+		}
+		if !isPublic(r.URL.Path) && !isLocal(r) {
 			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
 			return
 		}

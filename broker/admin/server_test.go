@@ -274,35 +274,36 @@ func TestIdleConnectionOfTheBusiestAddressIsClosed(t *testing.T) {
 	}
 }
 
-// boundTo is a listener that is bound to an address.
-type boundTo struct {
-	net.Listener
-	ip net.IP
-}
-
-func (b boundTo) Addr() net.Addr { return &net.TCPAddr{IP: b.ip, Port: 9644} }
-
 func TestOtherMachinesSeeNoProfilesAndACLs(t *testing.T) {
-	everywhere, one := open(t, "0.0.0.0:0"), open(t, "0.0.0.0:0")
-	one.listener = boundTo{one.listener, net.IPv4(10, 0, 0, 1)}
-	for _, tt := range []struct {
-		s          *Server
-		path, from string
-		want       int
-	}{
-		{everywhere, "/debug/pprof/heap", "10.1.2.3:4000", 403}, {everywhere, "/debug/pprof/", "10.1.2.3:4000", 403}, {everywhere, "/acls/unused", "10.1.2.3:4000", 403},
-		{everywhere, "/debug/pprof/heap", "[::ffff:127.0.0.1]:4000", 200}, {everywhere, "/acls/unused", "127.0.0.1:4000", 503},
-		{everywhere, "/metrics", "10.1.2.3:4000", 200}, {everywhere, "/livez", "10.1.2.3:4000", 200},
-		{everywhere, "/debug/pprof/heap", "10.0.0.1:4000", 403}, // a forwarder may have put this machine's address there
-		{one, "/debug/pprof/heap", "10.0.0.1:4000", 200}, {one, "/debug/pprof/heap", "10.1.2.3:4000", 403},
-	} {
-		r := httptest.NewRequest(http.MethodGet, "http://10.0.0.1:9644"+tt.path, nil)
-		r.RemoteAddr = tt.from
-		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 9644}))
+	s := open(t, "0.0.0.0:0")
+	status := func(path, from, to, header string) int {
+		r := httptest.NewRequest(http.MethodGet, "http://localhost:9644"+path, nil)
+		r.RemoteAddr = net.JoinHostPort(from, "4000")
+		if header != "" {
+			r.Header.Set(header, "x")
+		}
+		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(to), Port: 9644}))
 		w := httptest.NewRecorder()
-		tt.s.server.Handler.ServeHTTP(w, r)
-		if w.Code != tt.want {
-			t.Errorf("%s asked by %s: %d, want %d", tt.path, tt.from, w.Code, tt.want)
+		s.server.Handler.ServeHTTP(w, r)
+		return w.Code
+	}
+	for _, tt := range []struct {
+		name, from, to, header string
+		noDebug, isServed      bool
+	}{
+		{name: "a local program", from: "127.0.0.1", to: "127.0.0.1", isServed: true},
+		{name: "IPv4 as IPv6", from: "::ffff:127.0.0.1", to: "127.0.0.1", isServed: true},
+		{name: "another machine", from: "10.1.2.3", to: "10.0.0.1"},
+		{name: "a forwarder with this machine's address", from: "10.0.0.1", to: "10.0.0.1"},
+		{name: "a sidecar on loopback", from: "127.0.0.6", to: "10.0.0.1"},
+		{name: "an HTTP proxy on loopback", from: "127.0.0.1", to: "127.0.0.1", header: "X-Forwarded-For"},
+		{name: "turned off", from: "127.0.0.1", to: "127.0.0.1", noDebug: true},
+	} {
+		s.noDebug = tt.noDebug
+		for path, isPublic := range map[string]bool{"/debug/pprof/": false, "/debug/pprof/heap": false, "/acls/unused": false, "/metrics": true, "/livez": true} {
+			if got := status(path, tt.from, tt.to, tt.header); (got != http.StatusForbidden) != (tt.isServed || isPublic) {
+				t.Errorf("%s, %s: status %d", tt.name, path, got)
+			}
 		}
 	}
 }

@@ -22,8 +22,9 @@ type Broker struct {
 	LogDirs          []string  // log.dirs, else log.dir; absolute, never empty
 	MetadataLogDir   string    `key:"metadata.log.dir"`        // default: the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off
-	LogFormat        string    `key:"barnabas.log.format"`     // kafka or json
-	LogLevel         string    `key:"barnabas.log.level"`      // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
+	AdminDebug       bool      `key:"barnabas.admin.debug.enable"`
+	LogFormat        string    `key:"barnabas.log.format"` // kafka or json
+	LogLevel         string    `key:"barnabas.log.level"`  // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
 	PrincipalMapping string    `key:"ssl.principal.mapping.rules"`
 
 	ConsoleHistoryInterval time.Duration `key:"barnabas.console.history.interval.ms"`

@@ -37,7 +37,7 @@ func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*adm
 	if address == "" {
 		return nil, nil
 	}
-	port, err := admin.Listen(ctx, admin.Options{Address: address, Version: versionString(), Logger: logger})
+	port, err := admin.Listen(ctx, admin.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug})
 	if err != nil {
 		if c.IsSet(adminListenerKey) {
 			return nil, err
