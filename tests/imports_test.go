@@ -51,7 +51,7 @@ var allowed = map[string][]string{
 	"broker/loggers":             {},
 	"broker/pattern":             {},
 	"broker/registry":            {"broker/registry/avro", "broker/registry/document", "broker/registry/jsonschema", "broker/registry/protobuf", "broker/httpapi", "broker/internaltopic", "broker/peers", "broker/quota", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
-	"broker/rest":                {"broker/httpapi", "broker/pattern", "broker/places", "broker/registry/serde", "broker/request", "auth", "acl", "protocol/compress"},
+	"broker/rest":                {"broker/httpapi", "broker/pattern", "broker/places", "broker/registry/serde", "broker/request", "metadata", "auth", "acl", "protocol/compress"},
 	"broker/registry/avro":       {"broker/registry/document"},
 	"broker/registry/document":   {},
 	"broker/registry/jsonschema": {"broker/registry/document", "broker/pattern"},

@@ -90,7 +90,7 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
 		// measured from the record's timestamp, and so would reject records with old timestamps.
 		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
-			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), batchLimit(c.who.Context))...)
 		if err != nil {
 			all.places.Add(origin, -1)
 			return nil, nil, err
