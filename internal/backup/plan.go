@@ -33,6 +33,9 @@ type Plan struct {
 	Report
 	target    *Cluster
 	transfers []*transfer
+	// checksSchemasLate is set if the first transfer is the registry's own topic. That should bring all schemas with their
+	// ids, so the schemas of the other topics are compared with the registry only afterwards.
+	checksSchemasLate bool
 }
 
 // add checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
@@ -41,17 +44,17 @@ func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool)
 	if err != nil {
 		return err
 	}
-	// The registry's own topic brings all schemas with their ids. It goes first, for topics that validate their records.
+	// The registry's own topic goes first, so that no record is written before its schema.
 	if i := slices.IndexFunc(transfers, func(t *transfer) bool { return t.Name == metadata.SchemasTopic }); i >= 0 {
 		transfers = slices.Concat(transfers[i:i+1], transfers[:i], transfers[i+1:])
-		keepSchemas = keepSchemas && transfers[0].summary.records == 0
+		p.checksSchemasLate = keepSchemas && transfers[0].summary.records > 0
 	}
 	p.Topics = []TopicReport{}
 	for _, t := range transfers {
 		if err := t.check(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
 			return err
 		}
-		if keepSchemas {
+		if keepSchemas && !p.checksSchemasLate {
 			if err := p.addSchemas(ctx, t); err != nil {
 				return err
 			}
@@ -107,10 +110,17 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	}
 	done.ClusterConfig = p.ClusterConfig
 	for _, t := range p.transfers {
+		if p.checksSchemasLate {
+			imported, err := p.target.completeSchemas(ctx, &t.Topic)
+			if err != nil {
+				return done, err
+			}
+			done.Schemas = append(done.Schemas, imported...)
+		}
 		report, isInterleaved, err := t.execute(ctx, p.target)
 		done.Topics = append(done.Topics, report)
 		if isInterleaved {
-			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers have written to %s at the same time; "+
+			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers, or another run of this command, have written to %s at the same time; "+
 				"groups resume no later than the first such record, and may read records twice", t.Name))
 		}
 		if err != nil {

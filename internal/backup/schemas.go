@@ -200,7 +200,7 @@ const schemaConflictAdvice = "Use a cluster whose registry is empty or has the s
 // missingSchemas returns the schemas of a topic that the cluster's registry lacks. It returns an error if one of them cannot
 // keep its id there, or if the registry knows an id in the records for which the topic brings no schema.
 func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (missing []Schema, err error) {
-	if len(ids) == 0 {
+	if len(ids) == 0 && len(t.Schemas) == 0 {
 		return nil, nil
 	}
 	what := "cannot keep the schema ids of " + t.Name
@@ -241,6 +241,21 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 		return nil, nil
 	}
 	return missing, c.checkMayAlter(ctx, what)
+}
+
+// completeSchemas imports the schemas of a topic that the registry lacks although the topic _schemas has been written: the
+// registry of the source or of the target keeps its schemas elsewhere. A cluster without a registry is left as it is.
+func (c *Cluster) completeSchemas(ctx context.Context, t *Topic) (imported []Schema, err error) {
+	if len(t.Schemas) == 0 {
+		return nil, nil
+	}
+	if registry, err := c.Registry(); registry == nil && err == nil {
+		return nil, nil
+	}
+	if imported, err = c.missingSchemas(ctx, t, nil); err != nil {
+		return nil, err
+	}
+	return imported, c.importSchemas(ctx, imported)
 }
 
 // checkImport reports whether a registry has a version already. It returns an error if the version or its id means something
@@ -288,7 +303,7 @@ func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
 			return err
 		}
 		if err := c.importSchema(ctx, registry, &s); err != nil {
-			return &Error{What: fmt.Sprintf("cannot import version %d of %s with the id %d, so no record was written", s.Version, s.Subject, s.ID), Err: err}
+			return &Error{What: fmt.Sprintf("cannot import version %d of %s with the id %d, so no record with it was written", s.Version, s.Subject, s.ID), Err: err}
 		}
 	}
 	// A deleted version cannot be referred to, so deletions come last, and those of referring schemas first.

@@ -134,3 +134,12 @@ func TestRestoreBringsReferencedAndDeletedSchemas(t *testing.T) {
 		t.Errorf("only Payment should be listed:\n%s", subjects)
 	}
 }
+
+// The topic _schemas says nothing about a registry that keeps its schemas elsewhere.
+func TestSchemasTopicDoesNotReplaceTheCheckOfAnotherRegistry(t *testing.T) {
+	dir := withPayment(t).backup("*")
+	other, to := withRegistry(t), oneBroker(t)
+	other.register("logins-value", loginSchema)
+	to.expect("belongs to another schema", to.run(1, "restore", dir, "--execute", "--registry", "http://"+other.brokers[0].Address("HTTP")))
+	to.run(1, "topic", "describe", "payments")
+}

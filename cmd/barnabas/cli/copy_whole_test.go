@@ -120,3 +120,14 @@ func TestFieldInsideOfAStringIsNotCopied(t *testing.T) {
 		t.Errorf("the copy has:\n%s", values)
 	}
 }
+
+// Old releases have message sets, no topic ids, and no settings in the answer to CreateTopics.
+func TestCopyWorksWithOldReleases(t *testing.T) {
+	from, to := oneBroker(t, "as=0.11"), oneBroker(t, "as=2.3")
+	from.run(0, "produce", "orders", "a", "b")
+	from.run(0, "copy", "orders", "--to", to.bootstrap, "--replication-factor", "1")
+	to.expect("a\nb\n", to.values("orders"))
+	oldest := oneBroker(t, "as=0.10")
+	oldest.run(0, "produce", "orders", "--no-idempotence", "a", "b")
+	oldest.expect("a\nb\n", oldest.values("orders"))
+}
