@@ -58,11 +58,11 @@ func (n *watched) logOf(topic string) (l *log.Log) {
 	return l
 }
 
-// produceOld writes a record that is ten days old.
+// produceOld writes a record that is ten days old to partition 0.
 func (n *watched) produceOld(topic string) {
 	n.t.Helper()
 	record := &kgo.Record{Topic: topic, Value: []byte("old"), Timestamp: time.Now().Add(-10 * 24 * time.Hour)}
-	if err := n.client(kgo.DisableIdempotentWrite()).ProduceSync(n.t.Context(), record).FirstErr(); err != nil {
+	if err := n.client(kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(n.t.Context(), record).FirstErr(); err != nil {
 		n.t.Fatal(err)
 	}
 }
