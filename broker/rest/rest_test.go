@@ -184,7 +184,7 @@ func TestCallersOfHTTPHaveTheirOwnRights(t *testing.T) {
 	alice.do("POST", "/topics/secret", avroV2, withSchema, 403, "secret-value")
 	caller{t, url, "admin", "a"}.do("POST", "/topics/secret", avroV2, withSchema, 200, `"value_schema_id":1`)
 	alice.do("POST", "/topics/orders", avroV2, `{"value_schema_id":1,"records":[{"value":"x"}]}`, 403, "40301")
-	alice.do("POST", "/topics/orders", avroV2, withSchema, 200, `"value_schema_id":1`)
+	alice.do("POST", "/topics/orders", avroV2, withSchema, 200, `"value_schema_id":2`) // alice may not read the subject that has the id 1
 	instance := alice.newInstance("billing", `{"auto.offset.reset":"earliest"}`)
 	bob.do("DELETE", instance, jsonV2, "", 404, "40403")
 	alice.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 403, "40301")
