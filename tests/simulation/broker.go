@@ -18,13 +18,15 @@ import (
 // the replicas on its disk. What package broker does around them is done here in the same order.
 type broker struct {
 	host
-	cluster   *Cluster
-	id        int32
-	disk      *disk
-	boots     int           // of the machine
-	ahead     time.Duration // of the process's clock
-	disturbed time.Duration // when a fault last began or ended here
-	lossy     bool          // its disk has lost records since it was registered
+	cluster       *Cluster
+	id            int32
+	disk          *disk
+	boots         int           // of the machine
+	ahead         time.Duration // of the process's clock
+	disturbed     time.Duration // when a fault last began or ended here
+	lossy         bool          // its disk has lost records since it was registered
+	isClean       bool          // its last process stopped cleanly, and had no troubles
+	askedToStopIn int64         // the last broker epoch in which it asked for the permission to stop
 	// Troubles with the disk or a lack of descriptors in this life of the process: whether there were any, and whether the process has to be
 	// restarted before all of it works again.
 	ailed, needsRepair bool
@@ -38,16 +40,18 @@ type broker struct {
 	controller *controller.Controller
 
 	// Of the life of the process.
-	logs        *log.Manager
-	replicas    *replication.Manager
-	incarnation protocol.UUID
-	epoch       int64 // of its registration
-	subscribed  bool  // the replicas follow the metadata
-	serving     bool
-	sources     map[replication.Source]*source
-	connected   *connection      // the one that a fetcher has just opened, until its source takes it
-	fetches     []*followerFetch // that wait for records
-	askingISR   bool
+	logs          *log.Manager
+	replicas      *replication.Manager
+	incarnation   protocol.UUID
+	epoch         int64 // of its registration
+	subscribed    bool  // the replicas follow the metadata
+	serving       bool
+	sources       map[replication.Source]*source
+	connected     *connection      // the one that a fetcher has just opened, until its source takes it
+	fetches       []*followerFetch // that wait for records
+	askingISR     bool
+	stopping      bool // a clean stop has begun
+	wantsShutdown bool // the clean stop has reached the controlled shutdown
 }
 
 type versionWaiter struct {
@@ -74,7 +78,9 @@ func (b *broker) start() {
 		c.quorum.depose() // nobody has noticed yet that it was gone
 	}
 	b.host = host{world: b.world, index: b.index, life: b.life + 1, up: true, settle: b.afterEvent}
-	b.waiting, b.controls, b.subscribed, b.serving, b.askingISR = nil, false, false, false, false
+	b.waiting, b.controls = nil, false
+	b.subscribed, b.serving, b.askingISR = false, false, false
+	b.stopping, b.wantsShutdown = false, false
 	b.sources, b.connected, b.fetches = map[replication.Source]*source{}, nil, nil
 	b.ailed, b.needsRepair, b.disk.troubles.active = false, false, nil
 	b.learned = b.stored - b.world.rand.IntN(min(b.stored+1, 5)) // the rest comes from the leader
@@ -84,11 +90,15 @@ func (b *broker) start() {
 	b.logs, err = log.OpenManager(context.Background(), log.ManagerOptions{
 		Dirs: c.dirs, NodeID: b.id, ClusterID: "simulated", NoBackground: true, RecoveryThreads: 1, MaxOpenSegments: 64,
 		FS: b.disk.open(), BootID: fmt.Sprint(b.boots), Now: b.clock, Rand: b.world.rand.Int64N, Logger: c.logger(b.id), Config: c.logConfig,
-		ConfigOf: func(string) *log.Config { return c.logConfig },
+		ConfigOf: func(string) *log.Config { return c.logConfig }, Cleaner: c.cleanerOptions(),
 	})
 	if err != nil {
 		b.world.fail("broker %d does not start: %v", b.id, err)
 	}
+	if b.isClean && !b.logs.WasClean() {
+		b.world.fail("broker %d does not find that it has stopped cleanly", b.id)
+	}
+	b.isClean = false
 	b.replicas = replication.NewManager(replication.Options{
 		BrokerID: b.id, Logs: b.logs, Logger: c.logger(b.id), BrokerEpoch: func() int64 { return b.epoch }, IsEligible: b.isEligible,
 		Connect: b.connect, ReplicaLagMax: c.replicaLagMax, FetchPartitionMaxBytes: c.fetchBytes, FetchBackoff: 500 * time.Millisecond,
@@ -103,6 +113,9 @@ func (b *broker) start() {
 	b.every(20*time.Second, b.logs.RunCheckpoint)
 	b.every(10*time.Second, b.logs.RunStartCheckpoint)
 	b.every(5*time.Second, b.logs.RunRetention)
+	if c.logConfig.Compact {
+		b.after(b.world.between(0, 10*time.Second), b.compact)
+	}
 	b.every(c.replicaLagMax/4, func() {
 		b.replicas.RunTick()
 		b.follow() // what could not be started before may have been now
@@ -169,16 +182,25 @@ func (b *broker) setAsideStrays() {
 	}
 }
 
+func (b *broker) newHeartbeat() metadata.BrokerHeartbeat {
+	h := metadata.BrokerHeartbeat{ID: b.id, Epoch: b.epoch, ImageVersion: b.image().Version(), WantShutDown: b.wantsShutdown}
+	b.failures(&h)
+	return h
+}
+
 // heartbeat is Broker.unfence and Broker.keepAlive.
 func (b *broker) heartbeat() {
-	h := metadata.BrokerHeartbeat{ID: b.id, Epoch: b.epoch, ImageVersion: b.image().Version()}
-	b.failures(&h)
+	h := b.newHeartbeat()
 	command(b, time.Second, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 		b.heard = b.world.now
 		return c.Heartbeat(m, h)
 	}, func(r metadata.BrokerHeartbeatResult, err error) {
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			b.register() // the request of an earlier process has come late
+			return
+		}
+		if err == nil && r.ShouldShutDown {
+			b.after(0, b.exit)
 			return
 		}
 		if !b.serving && err == nil && !r.IsFenced {

@@ -32,6 +32,10 @@ type history struct {
 	// Records below this offset have been deleted at a leader. They can come back after a kill, since a log start offset is written to the
 	// disk once a minute, and leader epochs are forgotten with them. Nothing is promised of them, as on Apache Kafka.
 	deletable int64
+
+	removed      map[int64]bool // offsets that a log was seen to lack because of compaction
+	removedBelow int64          // one past the highest of them
+	hasJoined    []bool         // by broker: its replica has been in the ISR since it was assigned
 }
 
 // recordID names a record that a producer made: the leader epoch in which it was written, CRC of its
@@ -44,6 +48,7 @@ func newRecordID(leaderEpoch int32, crc uint32, i int64) recordID {
 
 func (r recordID) leaderEpoch() int32 { return int32(r >> 40) }
 func (r recordID) crc() uint32        { return uint32(r >> 8) }
+func (r recordID) index() int         { return int(r & 0xff) }
 
 // replicaCopy is what the checker knows of one replica's log.
 type replicaCopy struct {
@@ -63,8 +68,10 @@ func newChecker(c *Cluster) *checker {
 // begin forgets the records of a topic that was deleted.
 func (k *checker) begin() {
 	k.histories = nil
+	brokers := len(k.cluster.brokers)
 	for n := range int32(partitions) {
-		k.histories = append(k.histories, &history{partition: n, leaders: map[int32]int32{}, newestEpoch: -1, replicas: make([]replicaCopy, len(k.cluster.brokers))})
+		k.histories = append(k.histories, &history{partition: n, leaders: map[int32]int32{}, newestEpoch: -1, replicas: make([]replicaCopy, brokers),
+			removed: map[int64]bool{}, hasJoined: make([]bool, brokers)})
 	}
 }
 
@@ -79,7 +86,10 @@ func (k *checker) register(b *batch) bool {
 	return true
 }
 
-func crcOf(batch []byte) uint32 { return binary.BigEndian.Uint32(batch[17:]) }
+// crcPosition is where the checksum is in a batch.
+const crcPosition = 17
+
+func crcOf(batch []byte) uint32 { return binary.BigEndian.Uint32(batch[crcPosition:]) }
 
 func (k *checker) fail(format string, args ...any) { k.cluster.world.fail(format, args...) }
 
@@ -143,46 +153,58 @@ func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID
 		}
 		b, err := data.Region.AppendTo(nil)
 		data.Region.Release()
-		if err != nil || len(b) == 0 {
+		if err != nil {
 			k.fail("%v cannot be read from %d to %d: %v", l.Partition(), len(records), l.LogEndOffset(), err)
 		}
-		records = k.identify(b, int64(len(records)), records)
+		if len(b) == 0 { // the log ends in a gap
+			k.checkRemoved(h, int64(len(records)), l.LogEndOffset())
+			records = append(records, h.committed[len(records):l.LogEndOffset()]...)
+		}
+		records = k.identify(h, b, int64(len(records)), records)
 	}
 	copy(records, h.committed[:h.deletable])
 	return records
 }
 
-// identify appends the ids of the records in batches, from an offset on.
-func (k *checker) identify(batches []byte, from int64, records []recordID) []recordID {
+// identify appends the ids of the records in batches, from an offset on. Records that compaction has rightly removed count as there.
+func (k *checker) identify(h *history, batches []byte, from int64, records []recordID) []recordID {
 	for len(batches) > 0 {
-		base, _, size, err := protocol.PeekBatch(batches)
-		if err == nil {
-			err = protocol.CheckBatchCRC(batches[:size])
+		header, data := k.firstBatch(batches)
+		batches = batches[len(data):]
+		if header.BaseOffset > from {
+			k.checkRemoved(h, from, header.BaseOffset)
+			records = append(records, h.committed[from:header.BaseOffset]...)
+			from = header.BaseOffset
 		}
-		if err != nil {
-			k.fail("damaged records: %v", err)
+		sent := k.sentBatch(h, &header, data)
+		if sent.crc != header.CRC {
+			k.checkCompactedBatch(h, sent, data, &header)
 		}
-		leaderEpoch, crc := int32(binary.BigEndian.Uint32(batches[12:])), crcOf(batches)
-		b := k.batches[crc]
-		if b == nil {
-			k.fail("offset %d has records that nobody sent", base)
-		}
-		if base > from {
-			k.fail("offsets %d to %d are missing", from, base-1)
-		}
-		for i := max(from-base, 0); i < int64(b.count); i++ {
-			records = append(records, newRecordID(leaderEpoch, crc, i))
+		for i := from - header.BaseOffset; i < int64(sent.count); i++ {
+			records = append(records, newRecordID(header.LeaderEpoch, sent.crc, i))
 			from++
 		}
-		batches = batches[size:]
 	}
 	return records
 }
 
+// firstBatch returns the header and the bytes of the first of batches.
+func (k *checker) firstBatch(batches []byte) (header protocol.RecordBatch, data []byte) {
+	header, err := protocol.ParseRecordBatch(batches)
+	if err == nil {
+		data = batches[:header.Size()]
+		err = protocol.CheckBatchCRC(data)
+	}
+	if err != nil {
+		k.fail("damaged records: %v", err)
+	}
+	return header, data
+}
+
 // checkEpochs compares what a log says of its leader epochs with its records. Followers find out by it where
-// their logs part.
+// their logs part. A follower that has copied a compacted log cannot know where the epochs of removed records begin.
 func (k *checker) checkEpochs(b *broker, h *history, l *log.Log, records []recordID) {
-	for end := len(records); int64(end) > h.deletable; {
+	for end := len(records); int64(end) > max(h.deletable, h.removedBelow); {
 		epoch := records[end-1].leaderEpoch()
 		if found, at := l.EndOffsetForEpoch(epoch); found != epoch || at != int64(end) {
 			k.fail("broker %d finds leader epoch %d of partition %d to end at offset %d, as epoch %d; it ends at %d", b.id, epoch, h.partition, at, found, end)
@@ -297,7 +319,7 @@ func (k *checker) read(b *broker, p *replication.Partition, offset int64, record
 		return
 	}
 	h := k.histories[p.Partition]
-	for i, r := range k.identify(records, offset, nil) {
+	for i, r := range k.identify(h, records, offset, nil) {
 		if at := offset + int64(i); at >= int64(len(h.committed)) || h.committed[at] != r && at >= h.deletable {
 			k.fail("broker %d lets a consumer read record %x at offset %d of partition %d, which is not committed", b.id, r, at, h.partition)
 		}
@@ -322,6 +344,7 @@ func (k *checker) metadataChanged(d *metadata.Delta) {
 	for _, h := range k.histories {
 		k.checkISR(h)
 		k.checkReassignment(h)
+		k.checkNewReplicas(h)
 	}
 }
 

@@ -34,6 +34,7 @@ type batch struct {
 	producer  *producer
 	partition int32
 	bytes     []byte
+	records   []protocol.Record // nil in a marker
 	count     int32
 	sequence  int32
 	crc       uint32
@@ -90,14 +91,16 @@ func (p *producer) produce() {
 	for i := range records {
 		value := make([]byte, 8, 8+60)
 		binary.BigEndian.PutUint64(value, w.count<<8+uint64(i))
-		records[i] = protocol.Record{Offset: int64(i), Timestamp: epoch.UnixMilli(), Value: value[:8+w.rand.IntN(60)]}
+		records[i] = protocol.Record{Offset: int64(i), Timestamp: epoch.UnixMilli(), Key: p.cluster.newKey(), Value: value[:8+w.rand.IntN(60)]}
 	}
-	for isNew := false; !isNew; records[0].Value = append(records[0].Value, 0) {
+	for b.records = records; ; records[0].Value = append(records[0].Value, 0) {
 		var err error
 		if b.bytes, err = protocol.AppendBatch(nil, opts, records...); err != nil {
 			w.fail("%v", err)
 		}
-		isNew = p.cluster.checker.register(b)
+		if p.cluster.checker.register(b) {
+			break
+		}
 	}
 	p.sending = b
 	p.send(b)

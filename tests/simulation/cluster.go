@@ -53,6 +53,7 @@ type Result struct {
 	Events    uint64
 	Time      time.Duration // that passed in the simulation
 	Committed int           // records
+	Compacted int           // records that a log was seen to lack because of compaction
 	Elections int
 	CatchUps  int            // requests of catch-up fetchers
 	Faults    map[string]int // by kind
@@ -66,6 +67,7 @@ func Run(seed uint64, trace func(line string)) (result Result) {
 		result = Result{Seed: seed, Digest: w.digest, Events: w.count, Time: w.now, Faults: c.faults.made, Elections: c.checker.elections, CatchUps: c.catchUps}
 		for _, h := range c.checker.histories {
 			result.Committed += len(h.committed)
+			result.Compacted += len(h.removed)
 		}
 		if broken := recover(); broken != nil {
 			v, ok := broken.(violation)
@@ -88,6 +90,9 @@ func newCluster(w *world) *Cluster {
 	if w.chance(4) {
 		c.logConfig.Durable = log.DurableOn
 	}
+	if w.chance(3) {
+		c.logConfig.Compact, c.logConfig.MinDirtyRatio = true, 0.1
+	}
 	c.dirs = []string{"/data", "/data-2"}[:1+w.rand.IntN(2)]
 	count := 3
 	if w.chance(4) {
@@ -95,6 +100,12 @@ func newCluster(w *world) *Cluster {
 	} else if w.chance(8) { // a broker that is alone
 		count, c.replicas, c.minInSync = 1, 1, 1
 		c.logConfig.Durable = log.DurableAuto
+	}
+	if count > 1 && c.logConfig.Durable == log.DurableOff && w.chance(3) {
+		c.logConfig.Durable = log.DurableAuto
+		if !w.chance(3) { // partitions often have one replica in sync
+			c.replicas, c.minInSync = int16(1+w.rand.IntN(2)), 1
+		}
 	}
 	c.network = newNetwork(w, count+producers+consumers)
 	for i := range count {
@@ -187,7 +198,9 @@ func (c *Cluster) ensureTopic() {
 	if c.quorum.newest().Topic(topicName) != nil || !b.serving || !b.up {
 		return
 	}
-	create := metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: topicName, Partitions: partitions, ReplicationFactor: c.replicas}}}
+	minInSync := fmt.Sprint(c.minInSync)
+	create := metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: topicName, Partitions: partitions, ReplicationFactor: c.replicas,
+		Configs: []metadata.ConfigEntry{{Name: "min.insync.replicas", Value: &minInSync}}}}}
 	command(b, 5*time.Second, func(d *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.CreateTopicResult, error) {
 		records, out := d.CreateTopics(m, create)
 		return records, out, nil

@@ -8,6 +8,9 @@
 // Disks fail too: a whole one of several, the files of one replica, for lack of room, and opens for lack of descriptors (troubles.go). One
 // producer writes transactions, and readers of committed records are held against their outcomes (transactions.go).
 //
+// Some histories have compaction (compaction.go), or barnabas.durable=on or auto (durable.go). Brokers stop cleanly, also two at the
+// same moment (stop.go), and replicas move between brokers.
+//
 // Faults stay within what Kafka promises to survive: see [Cluster.mayLosePower]. A checker (check.go) then
 // holds the cluster to these promises at every event.
 package simulation

@@ -28,6 +28,7 @@ type fault struct {
 var allFaults = []fault{
 	{"kill", (*faults).kill},
 	{"power cut", (*faults).cutPower},
+	{"clean stop", (*faults).stopCleanly},
 	{"isolation", (*faults).isolate},
 	{"one-way partition", (*faults).isolateOneWay},
 	{"partial partition", (*faults).part},
@@ -158,8 +159,8 @@ func (f *faults) cutPower() bool {
 // records are lost that had been on several. A replica that its leader may be asking the controller to add
 // to the ISR counts as in sync.
 //
-// With barnabas.durable=on any broker may lose power at any time, and all of them at once. So may a broker that is alone,
-// with auto.
+// With barnabas.durable=on any broker may lose power at any time, and all of them at once. With auto, so may a broker that is alone,
+// and the last replica in sync needs no other one.
 func (c *Cluster) mayLosePower(b *broker) bool {
 	if c.isDurable() {
 		return true
@@ -168,7 +169,10 @@ func (c *Cluster) mayLosePower(b *broker) bool {
 		return false // it may be asking for an ISR of its own
 	}
 	for t := range c.quorum.newest().Topics() {
-		for _, p := range t.Partitions {
+		for i, p := range t.Partitions {
+			if c.hasSyncedAlone(b, t, int32(i)) {
+				continue
+			}
 			isAskedFor := p.Leader != metadata.NoLeader && c.broker(p.Leader).askingISR && p.HasReplica(b.id)
 			if (p.InISR(b.id) || isAskedFor) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != b.id && c.isWell(c.broker(id)) }) {
 				return false
@@ -179,12 +183,12 @@ func (c *Cluster) mayLosePower(b *broker) bool {
 }
 
 func (c *Cluster) isDurable() bool {
-	return c.logConfig.Durable == log.DurableOn || c.logConfig.Durable == log.DurableAuto && c.replicas == 1
+	return c.logConfig.Durable == log.DurableOn || c.logConfig.Durable == log.DurableAuto && len(c.brokers) == 1
 }
 
 // isWell says whether a broker has worked without a fault for a while, and is connected to all.
 func (c *Cluster) isWell(b *broker) bool {
-	if !b.up || b.paused || !b.serving || b.hasFailed() || b.world.now-b.disturbed < sessionTimeout || c.quorum.leader == nil {
+	if !b.up || b.paused || !b.serving || b.stopping || b.hasFailed() || b.world.now-b.disturbed < sessionTimeout || c.quorum.leader == nil {
 		return false
 	}
 	return !slices.ContainsFunc(c.brokers, func(other *broker) bool { return !c.network.connected(&b.host, &other.host) })

@@ -34,6 +34,7 @@ var plantedBugs = []plantedBug{
 	{"two leaders in one epoch", "replication/command.go", "case p.Leader == brokerID:", "case p.Leader == brokerID, BUG && p.Replicas[0] == brokerID:"},
 	{"does not ask again for an ISR", "replication/isr_updates.go", "if _, newer := u.pending[p]; !newer {", "if _, newer := u.pending[p]; !newer && !BUG {"},
 	{"tells the leader of records that are not synced", "replication/durable.go", "	case log.DurableOn:\n		return true\n", "	case log.DurableOn:\n		return !BUG\n"},
+	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !p.lacksCommitted &&", "		return !BUG && !p.lacksCommitted &&"},
 	{"stops following after an error", "replication/fetcher.go", "		f.delayed[p] = struct{}{}\n", "		if !BUG {\n			f.delayed[p] = struct{}{}\n		}\n"},
 
 	{"lets consumers read above the high watermark", "log/read.go", "limit = min(data.HighWatermark, end)", "limit = min(data.HighWatermark, end)\n		if BUG {\n			limit = end\n		}"},
@@ -55,6 +56,7 @@ var plantedBugs = []plantedBug{
 	{"reuses a topic id", "metadata/controller/topics.go", "result.ID = k.c.opts.NewUUID()", "result.ID = k.c.opts.NewUUID()\n		if BUG {\n			result.ID = protocol.UUID{14}\n		}"},
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
+	{"lets two brokers stop that count on each other", "metadata/controller/stop.go", "func(id int32) bool { return isActive(m, id) })", "func(id int32) bool { return BUG || isActive(m, id) })"},
 	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) >= c.opts.SessionTimeout {", "!BUG && now.Sub(s.lastHeard) >= c.opts.SessionTimeout {"},
 
 	// Several data directories.

@@ -40,14 +40,18 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 			failures++
 			t.Errorf("%s\n%s\ngo test ./tests/simulation -run Promises -seed %d tells all of it", r.Violation, lastLines(t, seed), seed)
 		}
-		total.Events, total.Time, total.Committed, total.Elections = total.Events+r.Events, total.Time+r.Time, total.Committed+r.Committed, total.Elections+r.Elections
+		total.Events += r.Events
+		total.Time += r.Time
+		total.Committed += r.Committed
+		total.Compacted += r.Compacted
+		total.Elections += r.Elections
 		total.CatchUps += r.CatchUps
 		for kind, count := range r.Faults {
 			total.Faults[kind] += count
 		}
 	}
-	t.Logf("%v simulated, %d events, %d records committed, %d elections, %d catch-up fetches, faults: %v",
-		total.Time, total.Events, total.Committed, total.Elections, total.CatchUps, total.Faults)
+	t.Logf("%v simulated, %d events, %d records committed, %d compacted, %d elections, %d catch-up fetches, faults: %v",
+		total.Time, total.Events, total.Committed, total.Compacted, total.Elections, total.CatchUps, total.Faults)
 }
 
 // lastLines runs a history again and returns the end of what it tells.

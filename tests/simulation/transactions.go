@@ -76,13 +76,10 @@ func (k *checker) readCommitted(b *broker, p *replication.Partition, batches []b
 	slices.SortFunc(aborted, func(a, b log.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	hidden := map[int64]bool{} // producers whose aborted transaction is being read
 	for len(batches) > 0 {
-		base, _, size, err := protocol.PeekBatch(batches)
-		if err != nil {
-			k.fail("%v", err)
-		}
-		batch := k.batches[crcOf(batches)]
-		batches = batches[size:]
-		if batch.transaction == nil {
+		header, data := k.firstBatch(batches)
+		batches = batches[len(data):]
+		base, batch := header.BaseOffset, k.sentBatch(k.histories[p.Partition], &header, data)
+		if batch.transaction == nil || header.RecordCount == 0 { // compaction keeps a producer's last batch without records
 			continue
 		}
 		for len(aborted) > 0 && aborted[0].FirstOffset <= base+int64(batch.count)-1 {
