@@ -81,4 +81,9 @@ func (n *Node) SetAsideStrays(image *metadata.Image) {
 			n.Logger.Error("cannot set a log aside", "dir", l.Dir(), "err", err)
 		}
 	}
+	// A start takes a partition that is in this checkpoint and has no log for a lost one, and keeps it offline. That would hit
+	// a new topic of the same name.
+	if len(strays) > 0 {
+		n.opts.Logs.RunWatermarkCheckpoint()
+	}
 }
