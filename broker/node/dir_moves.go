@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // dirMoves moves replicas between the data directories of this broker (KIP-113). A move copies the current log to a future
@@ -157,7 +158,14 @@ func (m *dirMoves) run(ctx context.Context, tp protocol.TopicPartition, future *
 	case <-ctx.Done():
 		return
 	}
-	err := m.copy(ctx, tp, future)
+	swapped, err := CopyAndSwap(ctx, m.n.Replicas, m.n.opts.Logs, future, func(size int) { m.throttle(ctx, size) })
+	if swapped {
+		m.n.dirsAssigned.Store(nil)
+	}
+	if swapped && err != nil {
+		m.n.Logger.Error("cannot delete a log that was moved to another data directory", "topic", tp.Topic, "partition", tp.Partition, "err", err)
+		err = nil
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() != nil {
@@ -178,29 +186,34 @@ const copyChunk = 1 << 20
 // lastChunks is the maximum number of steps that run at the end of a move while appends are blocked.
 const lastChunks = 4
 
-// copy copies the current log to the future log until both have the same records, and then replaces the current log with the
-// future log. It runs the last steps inside Partition.Replace, which blocks appends. If too many records are left for
+// CopyAndSwap copies a partition's current log to the future log until both have the same records, and then replaces the current
+// log with the future log. It runs the last steps inside Partition.Replace, which blocks appends. If too many records are left for
 // lastChunks steps, it lets appends continue and tries again.
-func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future *log.Log) error {
-	buf := make([]byte, 0, copyChunk)
+//
+// It calls afterChunk with the size in bytes of each chunk that it has copied while appends go on. If ctx ends, a later call
+// continues the move. Only one call may run for a partition at a time. An error after a swap means that the old log could
+// not be deleted.
+func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.Manager, future *log.Log, afterChunk func(size int)) (swapped bool, err error) {
+	tp := future.Partition()
+	var buf []byte
 	for ctx.Err() == nil {
-		partition := m.n.Replicas.Get(tp.Topic, tp.Partition)
+		partition := replicas.Get(tp.Topic, tp.Partition)
 		if partition == nil || partition.TopicID != future.TopicID() {
-			return protocol.ErrUnknownTopicOrPartition
+			return false, protocol.ErrUnknownTopicOrPartition
 		}
 		current, err := partition.Log()
 		if err != nil {
-			return err
+			return false, err
 		}
 		if buf, err = copyStep(current, future, buf[:0]); err != nil {
-			return err
+			return false, err
 		}
 		if len(buf) > 0 {
-			m.throttle(ctx, len(buf))
+			afterChunk(len(buf))
 			continue
 		}
 		if err := keepDurable(current, future); err != nil {
-			return err
+			return false, err
 		}
 		swapped, err := partition.Replace(func(taken func(*log.Log)) error {
 			// Copy what was appended since the last step. Replace keeps further appends waiting.
@@ -215,23 +228,17 @@ func (m *dirMoves) copy(ctx context.Context, tp protocol.TopicPartition, future 
 			if future.LogEndOffset() < current.LogEndOffset() || ctx.Err() != nil {
 				return nil
 			}
-			l, err := m.n.opts.Logs.SwapFuture(tp, taken)
-			if l != nil && err != nil {
-				// The move has succeeded, but the old log could not be deleted.
-				m.n.Logger.Error("cannot delete a log that was moved to another data directory", "topic", tp.Topic, "partition", tp.Partition, "err", err)
-				err = nil
-			}
+			_, err := logs.SwapFuture(tp, taken)
 			return err
 		})
 		if swapped {
-			m.n.dirsAssigned.Store(nil)
-			m.n.opts.Logs.CheckpointSwapped(future)
+			logs.CheckpointSwapped(future)
 		}
 		if swapped || err != nil {
-			return err
+			return swapped, err
 		}
 	}
-	return ctx.Err()
+	return false, ctx.Err()
 }
 
 // keepDurable flushes the future log if it has fewer records synced to disk than the current log. Producers may already have

@@ -166,6 +166,7 @@ func (b *broker) register() {
 		if !again {
 			b.apply(metadata.Diff(metadata.EmptyImage(), b.image()))
 			b.setAsideStrays()
+			b.abandonMoves()
 		}
 		b.assignDirs(b.heartbeat) // before the broker is unfenced, because leaders are elected then
 	})
@@ -178,6 +179,7 @@ func (b *broker) setAsideStrays() {
 			if err := b.logs.MarkStray(l.Partition()); err != nil {
 				b.world.fail("broker %d: %v", b.id, err)
 			}
+			b.logs.RunWatermarkCheckpoint()
 		}
 	}
 }

@@ -9,7 +9,7 @@
 // producer writes transactions, and readers of committed records are held against their outcomes (transactions.go).
 //
 // Some histories have compaction (compaction.go), or barnabas.durable=on or auto (durable.go). Brokers stop cleanly, also two at the
-// same moment (stop.go), and replicas move between brokers.
+// same moment (stop.go), and replicas move between brokers and between directories (move.go).
 //
 // Faults stay within what Kafka promises to survive: see [Cluster.mayLosePower]. A checker (check.go) then
 // holds the cluster to these promises at every event.

@@ -38,6 +38,7 @@ var allFaults = []fault{
 	{"clock jump", (*faults).moveClock},
 	{"reassignment", (*faults).reassign},
 	{"cancelled reassignment", (*faults).cancelReassignment},
+	{"move between directories", (*faults).moveLog},
 	{"topic deletion", (*faults).deleteTopic},
 	{"deletion of records", (*faults).deleteRecords},
 	{"broken disk", (*faults).failDisk},

@@ -70,7 +70,7 @@ func (t *troubles) refuse(op, name string) error {
 
 // strikes is true for one in three opens of a file.
 func (t *troubles) strikes(name string) bool {
-	if strings.Contains(name, "-delete/") || strings.Contains(name, "-stray/") {
+	if strings.Contains(name, "-delete/") || strings.Contains(name, "-stray/") || strings.Contains(name, "-future/") {
 		return false // the directory has a random name
 	}
 	if t.opens == nil {
