@@ -25,11 +25,11 @@ const (
 type pace struct {
 	step    int64         // bytes to ask for; 0 means smallestStep
 	fastest time.Duration // of all steps
-	owed    time.Duration // rest that is due; negative after a timer that fired late
+	restDue time.Duration // rest that is due; negative after a timer that fired late
 
 	began           time.Time // of the window
 	copied, written int64     // offsets in this window: copied here, and committed at the leader
-	chased          bool      // in the last window, producers were too fast
+	isOutpaced      bool      // in the last window, producers were too fast
 }
 
 // maxBytes returns the size of the next step, which is at most limit.
@@ -43,7 +43,7 @@ func (p *pace) maxBytes(limit int32) int32 {
 func (p *pace) count(copied, written int64, now time.Time) {
 	p.copied, p.written = p.copied+copied, p.written+written
 	if now.Sub(p.began) >= paceWindow {
-		p.chased = 3*p.written > p.copied
+		p.isOutpaced = 3*p.written > p.copied
 		p.began, p.copied, p.written = now, 0, 0
 	}
 }
@@ -62,20 +62,20 @@ func (p *pace) stepped(bytes int64, took time.Duration) (rest time.Duration) {
 	case took < goal/2 && 2*bytes > p.step:
 		p.step *= 2
 	}
-	p.owed += min((took-p.fastest)/2, longestRest)
-	if p.owed < time.Millisecond {
+	p.restDue += min((took-p.fastest)/2, longestRest)
+	if p.restDue < time.Millisecond {
 		return 0 // timers are not more exact than this
 	}
-	return p.owed
+	return p.restDue
 }
 
-func (p *pace) rested(took time.Duration) { p.owed = max(p.owed-took, -time.Millisecond) }
+func (p *pace) rested(took time.Duration) { p.restDue = max(p.restDue-took, -time.Millisecond) }
 
 // isPaced reports whether the fetcher's next step follows its pace. It does not while the fetcher copies a partition that
 // refuses producers with acks=all for lack of in-sync replicas.
 func (f *fetcher) isPaced(now time.Time) bool {
 	gently := f.manager.opts.CatchUpGently
-	return f.source.CatchUp && !f.pace.chased && !now.Before(f.urgentUntil) && gently != nil && gently()
+	return f.source.CatchUp && !f.pace.isOutpaced && !now.Before(f.urgentUntil) && gently != nil && gently()
 }
 
 // rest pauses after a paced step, which began at the given time.

@@ -49,7 +49,9 @@ func TestPaceRespectsASmallResponseLimit(t *testing.T) {
 
 func TestCatchUpIsGentleUnlessThatIsHarmful(t *testing.T) {
 	f := newSteppedFollower(t)
-	gently, now, offset, highWatermark := true, time.Now(), int64(0), int64(1000)
+	gently := true
+	now := time.Now()
+	offset, highWatermark := int64(0), int64(1000)
 	f.opts.CatchUpGently, f.opts.Now = func() bool { return gently }, func() time.Time { return now }
 	// step copies one record in a window of its own, in which producers write some, and checks the request after it.
 	step := func(source Source, written int64, want int32) {

@@ -70,7 +70,12 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 		default:
 			c.Action = BecomeFollower
 		}
-		c.LeaderEpoch, c.PartitionEpoch, c.Leader, c.Replicas, c.Adding, c.ISR = p.LeaderEpoch, p.PartitionEpoch, p.Leader, p.Replicas, p.Adding, p.ISR
+		c.Leader = p.Leader
+		c.LeaderEpoch = p.LeaderEpoch
+		c.PartitionEpoch = p.PartitionEpoch
+		c.Replicas = p.Replicas
+		c.Adding = p.Adding
+		c.ISR = p.ISR
 	}
 	return commands
 }

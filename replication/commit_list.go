@@ -43,8 +43,8 @@ func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 	return true
 }
 
-// leastGaveUp is the minimum number of timed-out writers before the list is purged of them.
-const leastGaveUp = 64
+// minPurgeCount is the minimum number of timed-out writers before the list is purged of them.
+const minPurgeCount = 64
 
 // noteGaveUp records that a writer has stopped waiting. Once half of the writers in the list have stopped, it removes
 // them. Otherwise the list could grow without bound: the high watermark can stall for as long as a follower or the
@@ -52,7 +52,7 @@ const leastGaveUp = 64
 func (c *commitList) noteGaveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.gaveUp++; c.gaveUp < max(leastGaveUp, len(c.waiting)/2) {
+	if c.gaveUp++; c.gaveUp < max(minPurgeCount, len(c.waiting)/2) {
 		return
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(w commitWaiter) bool { return w.gaveUp != nil && w.gaveUp.Load() })

@@ -13,6 +13,15 @@ import (
 
 // fetcher replicates partitions that one other broker leads. It runs in a loop: apply the controller's changes, send a
 // fetch for the partitions whose state has changed, and append the records in the response.
+//
+// Each partition of a fetcher is in one of these states:
+//
+//   - Fetching: it is in the fetch session.
+//   - Delayed: it is left out until its notBefore time, after an error, for a throttle, or during a slow sync.
+//   - Fenced: it is left out until a command gives it another leader epoch.
+//
+// Invariant: if the state that the leader should have of a partition may have changed, the partition is in the set dirty.
+// A request is built from that set alone, so its cost does not depend on the number of quiet partitions.
 type fetcher struct {
 	manager *Manager
 	source  Source
@@ -26,7 +35,7 @@ type fetcher struct {
 	session    followSession
 	partitions map[*Partition]*followed
 	byKey      map[followKey]*followed
-	touched    map[*followed]struct{} // partitions whose state may have changed since the last request
+	dirty      map[*followed]struct{} // partitions whose state may have changed since the last request
 	delayed    map[*followed]struct{} // partitions that are left out of fetches until their notBefore time
 	startsSeen time.Time              // when noticeLogStarts last checked all partitions
 	logsFailed int64                  // value of log.Manager.Failures at the last check by noticeFailures
@@ -43,10 +52,10 @@ type fetcher struct {
 // followed is the fetcher's state for one partition that it replicates.
 type followed struct {
 	*Partition
-	leaderEpoch int32
-	logStart    int64 // the log start offset last sent to the leader
-	puzzled     int   // consecutive OFFSET_OUT_OF_RANGE errors for an offset that is inside the leader's log
-	noEpochs    bool  // the leader has no leader epochs for this partition
+	leaderEpoch   int32
+	logStart      int64 // the log start offset last sent to the leader
+	inRangeErrors int   // consecutive OFFSET_OUT_OF_RANGE errors for an offset that is inside the leader's log
+	noEpochs      bool  // the leader has no leader epochs for this partition
 	// compared is the offset up to which the log is known to match the leader's, or -1 if no comparison is in progress.
 	// See compare.go.
 	compared  int64
@@ -61,7 +70,7 @@ type followed struct {
 func newFetcher(m *Manager, source Source) *fetcher {
 	return &fetcher{
 		manager: m, source: source, wake: make(chan struct{}, 1), changes: map[*Partition]int32{}, partitions: map[*Partition]*followed{},
-		byKey: map[followKey]*followed{}, touched: map[*followed]struct{}{}, delayed: map[*followed]struct{}{},
+		byKey: map[followKey]*followed{}, dirty: map[*followed]struct{}{}, delayed: map[*followed]struct{}{},
 	}
 }
 
@@ -100,27 +109,30 @@ func (f *fetcher) run(ctx context.Context) {
 
 // next returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
 // to wait for the next change.
+//
+// Changes come first, so that no request is sent for a leader epoch that has ended. Syncs come before the request is built,
+// because its fetch offsets tell the leader which records this replica has.
 func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	f.takeChanges()
 	f.awaitSynced()
 	return f.request(now)
 }
 
-// syncPatience is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
-const syncPatience = 500 * time.Millisecond
+// syncTimeout is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
+const syncTimeout = 500 * time.Millisecond
 
 // awaitSynced syncs the records that the next fetch may report only when they are on the disk; see durable.go. All
 // partitions are started before the first wait, so that they share one sync.
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
-	for p := range f.touched {
+	for p := range f.dirty {
 		l, err := p.Log()
 		if err != nil || l.Err() != nil || !p.mustSyncBeforeFetch(l) {
 			continue
 		}
 		if synced == nil {
-			synced = make(chan struct{}, len(f.touched)) // buffered, so callbacks do not block after the timeout
+			synced = make(chan struct{}, len(f.dirty)) // buffered, so callbacks do not block after the timeout
 		}
 		left++
 		l.WaitDurable(l.LogEndOffset(), func(error) { synced <- struct{}{} })
@@ -128,7 +140,7 @@ func (f *fetcher) awaitSynced() {
 	if left == 0 {
 		return
 	}
-	timeout := time.NewTimer(syncPatience)
+	timeout := time.NewTimer(syncTimeout)
 	defer timeout.Stop()
 	for ; left > 0; left-- {
 		select {
@@ -193,7 +205,7 @@ func (f *fetcher) beginSession() {
 	clear(f.byKey)
 	for _, p := range f.partitions {
 		f.byKey[f.session.keyOf(p.Partition)] = p
-		f.touched[p] = struct{}{}
+		f.dirty[p] = struct{}{}
 	}
 }
 
@@ -222,7 +234,7 @@ func (f *fetcher) takeChanges() {
 		case now.leaderEpoch != leaderEpoch:
 			*now = followed{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
 		}
-		f.touched[now] = struct{}{}
+		f.dirty[now] = struct{}{}
 	}
 }
 
@@ -240,12 +252,12 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 			continue
 		}
 		delete(f.delayed, p)
-		f.touched[p] = struct{}{}
+		f.dirty[p] = struct{}{}
 	}
 	f.noticeLogStarts(now)
 	f.noticeFailures()
-	states := make(map[followKey]fetchState, len(f.touched))
-	for p := range f.touched {
+	states := make(map[followKey]fetchState, len(f.dirty))
+	for p := range f.dirty {
 		key := f.session.keyOf(p.Partition)
 		if f.byKey[key] != p {
 			continue // another Partition with the same key has replaced it
@@ -258,7 +270,7 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 			delete(f.byKey, key)
 		}
 	}
-	clear(f.touched)
+	clear(f.dirty)
 	r = f.session.request(states)
 	if len(f.session.known) == 0 && f.session.isNew() {
 		return nil, until
@@ -291,7 +303,7 @@ func (f *fetcher) noticeLogStarts(now time.Time) {
 	f.startsSeen = now
 	for _, p := range f.partitions {
 		if l, err := p.Log(); err == nil && l.LogStartOffset() != p.logStart {
-			f.touched[p] = struct{}{}
+			f.dirty[p] = struct{}{}
 		}
 	}
 }
@@ -309,7 +321,7 @@ func (f *fetcher) noticeFailures() {
 	f.logsFailed = failures
 	for _, p := range f.partitions {
 		if p.Err() != nil {
-			f.touched[p] = struct{}{}
+			f.dirty[p] = struct{}{}
 		}
 	}
 }
@@ -401,7 +413,7 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 		for j := range topic.Partitions {
 			key.partition = topic.Partitions[j].Partition
 			if p := f.byKey[key]; p != nil {
-				f.touched[p] = struct{}{}
+				f.dirty[p] = struct{}{}
 				if err := f.take(ctx, p, &topic.Partitions[j]); err != nil {
 					return err
 				}
@@ -415,7 +427,7 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 		f.awaitSynced() // the sync of a large copy would hold up the in-sync replicas of the main fetcher
 	}
 	for _, p := range misplaced {
-		f.manager.fetchers.pass(f, p.Partition, p.leaderEpoch)
+		f.manager.fetchers.transfer(f, p.Partition, p.leaderEpoch)
 	}
 	return nil
 }
@@ -437,7 +449,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 	case answer.DivergingEpoch.EndOffset >= 0:
 		err = p.truncateDiverging(p.leaderEpoch, answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset)
 	default:
-		p.puzzled = 0
+		p.inRangeErrors = 0
 		lag, highWatermark := p.Lag(), p.leaderHighWatermark.Load()
 		var connErr error
 		if err, connErr = f.takeFetched(ctx, p, answer); connErr != nil {
@@ -450,7 +462,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 		p.lacksCommitted = err == nil && p.Lag() > 0
 		now := f.manager.opts.Now()
 		if err == nil && p.compared < 0 && p.Lag() == 0 {
-			p.joinsUntil.Store(now.Add(joinPatience).UnixNano())
+			p.joinsUntil.Store(now.Add(joinTimeout).UnixNano())
 		}
 		if f.manager.opts.Throttle != nil {
 			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(answer.RecordBatches)), now)
@@ -511,7 +523,7 @@ func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr err
 // such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
 // then compared with the leader's, starting at the high watermark.
 func (f *fetcher) doWithoutEpochs(p *followed) error {
-	if p.puzzled++; p.puzzled < 3 || p.noEpochs {
+	if p.inRangeErrors++; p.inRangeErrors < 3 || p.noEpochs {
 		return nil // retry first: the leader's log may have grown since the error
 	}
 	p.noEpochs = true

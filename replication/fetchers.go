@@ -28,7 +28,7 @@ type Source struct {
 // still lacks committed records after a response, it passes to the catch-up fetcher, and it returns when it has them all.
 // Producers with acks=all wait for the fetches of in-sync replicas, and those then do not wait behind large copies.
 //
-// Invariant: within a leader epoch, a partition changes its fetcher only by pass, which the fetcher that has it calls
+// Invariant: within a leader epoch, a partition changes its fetcher only by transfer, which the fetcher that has it calls
 // between two requests. So two fetchers never have requests for a partition under way in the same epoch. The log refuses
 // what a fetcher of an earlier epoch appends or truncates.
 type fetchers struct {
@@ -77,9 +77,9 @@ func (fs *fetchers) follow(p *Partition) {
 	}
 }
 
-// pass gives a partition to the other fetcher of the same leader. Only the goroutine of from calls it, after it has processed a
+// transfer gives a partition to the other fetcher of the same leader. Only the goroutine of from calls it, after it has processed a
 // response and before it takes its changes for the next request. It does nothing if a command has overtaken that response.
-func (fs *fetchers) pass(from *fetcher, p *Partition, leaderEpoch int32) {
+func (fs *fetchers) transfer(from *fetcher, p *Partition, leaderEpoch int32) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if now := fs.following[p]; now.fetcher != from || now.leaderEpoch != leaderEpoch || now.returned {

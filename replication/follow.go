@@ -43,11 +43,11 @@ func (p *Partition) Lag() int64 {
 	return max(0, p.leaderHighWatermark.Load()-l.LogEndOffset())
 }
 
-// joinPatience is how long after it has had all committed records a follower counts as joining the ISR.
-const joinPatience = 5 * time.Second
+// joinTimeout is how long after it has had all committed records a follower counts as joining the ISR.
+const joinTimeout = 5 * time.Second
 
 // isJoining reports whether this follower had all committed records a moment ago. The leader's high watermark may then wait
-// for it (see leader.counts), although it is not in the ISR and lacks the records that were committed since. Producers with
+// for it (see leader.holdsHighWatermark), although it is not in the ISR and lacks the records that were committed since. Producers with
 // acks=all would wait too, so such a follower is neither throttled nor passed to the catch-up fetcher.
 func (p *Partition) isJoining(now time.Time) bool { return now.UnixNano() < p.joinsUntil.Load() }
 

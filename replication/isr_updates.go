@@ -45,9 +45,9 @@ func newISRUpdates(m *Manager) *isrUpdates {
 	return &isrUpdates{manager: m, wake: make(chan struct{}, 1), pending: map[*Partition]isrUpdate{}}
 }
 
-func (u *isrUpdates) request(p *Partition, leaderEpoch int32, wish *proposal) {
+func (u *isrUpdates) request(p *Partition, leaderEpoch int32, isrChange *proposal) {
 	u.mu.Lock()
-	u.pending[p] = isrUpdate{leaderEpoch, wish}
+	u.pending[p] = isrUpdate{leaderEpoch, isrChange}
 	u.mu.Unlock()
 	select {
 	case u.wake <- struct{}{}:
@@ -69,7 +69,7 @@ func (u *isrUpdates) run(ctx context.Context) {
 			return
 		case <-u.wake:
 		}
-		for backoff := isrRetryBackoff; !u.ask(ctx); backoff = min(2*backoff, 20*isrRetryBackoff) {
+		for backoff := isrRetryBackoff; !u.sendPending(ctx); backoff = min(2*backoff, 20*isrRetryBackoff) {
 			select {
 			case <-ctx.Done():
 				return
@@ -79,8 +79,8 @@ func (u *isrUpdates) run(ctx context.Context) {
 	}
 }
 
-// ask sends the pending proposals. It returns false if any proposal must be retried or has been postponed.
-func (u *isrUpdates) ask(ctx context.Context) (done bool) {
+// sendPending sends the pending proposals. It returns false if any proposal must be retried or has been postponed.
+func (u *isrUpdates) sendPending(ctx context.Context) (done bool) {
 	r, waits := u.next()
 	if r == nil {
 		return !waits
@@ -113,9 +113,9 @@ func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 	r = &ISRRequest{updates: u, pending: pending}
 	for p, update := range pending {
 		switch {
-		case !p.wishes(update):
+		case !p.awaitsAnswerTo(update):
 		case p.Err() != nil:
-			u.again(pending, p)
+			u.requeue(pending, p)
 			waits = true
 		default:
 			r.asked = append(r.asked, p)
@@ -152,7 +152,7 @@ func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
 func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error) (done bool) {
 	if err != nil || len(results) != len(r.asked) {
 		r.updates.manager.opts.Logger.Warn("the controller did not answer an ISR change, will try again", "partitions", len(r.asked), "err", err)
-		r.updates.again(r.pending, r.asked...)
+		r.updates.requeue(r.pending, r.asked...)
 		return false
 	}
 	done = true
@@ -161,7 +161,7 @@ func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error
 		p := r.asked[i]
 		update := r.pending[p]
 		if !p.isrAnswered(update, result) {
-			r.updates.again(r.pending, p)
+			r.updates.requeue(r.pending, p)
 			done = false
 		}
 		switch {
@@ -178,8 +178,8 @@ func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error
 	return done
 }
 
-// again requeues the updates of the given partitions, except where a newer update is already queued.
-func (u *isrUpdates) again(updates map[*Partition]isrUpdate, partitions ...*Partition) {
+// requeue puts back the updates of the given partitions, except where a newer update is already queued.
+func (u *isrUpdates) requeue(updates map[*Partition]isrUpdate, partitions ...*Partition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, p := range partitions {
@@ -189,8 +189,8 @@ func (u *isrUpdates) again(updates map[*Partition]isrUpdate, partitions ...*Part
 	}
 }
 
-// wishes reports whether the leader still waits for the answer to an update.
-func (p *Partition) wishes(u isrUpdate) bool {
+// awaitsAnswerTo reports whether the leader still waits for the answer to an update.
+func (p *Partition) awaitsAnswerTo(u isrUpdate) bool {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	return p.leader != nil && p.role.Load().LeaderEpoch == u.leaderEpoch && p.leader.proposed != nil &&
@@ -217,12 +217,12 @@ func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bo
 		}
 		p.adoptISR(r.State)
 	case r.Err == nil:
-		p.tell(u.leaderEpoch, refused, 0) // the controller already had that ISR
+		p.stepLeader(u.leaderEpoch, refused, 0) // the controller already had that ISR
 	case !errors.As(r.Err, &code):
 		return false
 	case code == protocol.ErrIneligibleReplica, code == protocol.ErrOperationNotAttempted:
 		logger.Info("the controller refused a change of in-sync replicas", "err", r.Err)
-		p.tell(u.leaderEpoch, refused, 0)
+		p.stepLeader(u.leaderEpoch, refused, 0)
 	case code == protocol.ErrNotController, code == protocol.ErrRequestTimedOut, code == protocol.ErrUnknownServerError:
 		return false
 	default:

@@ -16,6 +16,19 @@ import (
 // A follower joins the ISR only by a fetch, never because time passes: only a fetch proves that its log still works and
 // has all its records. A follower that has left the ISR is ignored until it fetches again. The leader does not know why
 // the controller removed it: its disk may have failed, or it may have restarted and lost records.
+//
+// A follower goes through these states:
+//
+//  1. Behind: it is outside the ISR, and the high watermark ignores it.
+//  2. Keeping up: it has recently had the whole log. The high watermark waits for it, so that it can reach it.
+//  3. Proposed: it has reached the high watermark, and the controller has been asked to add it.
+//  4. In sync. It stays so until the controller has confirmed its removal, and is then behind again.
+//
+// Invariant: the high watermark never falls, and never rises above the proven offset of a replica that the controller may have in
+// the ISR. The controller may elect any such replica, so each must have all committed records.
+//
+// Invariant: at most one proposal is pending. It names the partition epoch on which it is based, so the controller rejects a
+// late copy of it after any other change.
 type leader struct {
 	self       int32
 	epochStart int64 // log end offset at which the leader epoch began
@@ -36,15 +49,15 @@ type leader struct {
 
 // follower is what the leader knows of another replica.
 type follower struct {
-	broker        int32
-	epoch         int64 // broker epoch in its latest fetch; -1 if unknown
-	proven        int64 // offset of its latest fetch; -1 before the first fetch and after it leaves the ISR
-	logStart      int64
-	fetched       time.Time // time of its latest fetch
-	logEndAtFetch int64     // the leader's log end offset at that fetch
-	caughtUp      time.Time // the latest time at which it is known to have had the whole log
-	hungUp        time.Time // when it closed its connection; zero if it has fetched since
-	left          time.Time // when it left the ISR; fetch requests that arrived before then are ignored
+	broker         int32
+	epoch          int64 // broker epoch in its latest fetch; -1 if unknown
+	provenOffset   int64 // offset of its latest fetch; -1 before the first fetch and after it leaves the ISR
+	logStart       int64
+	fetchedAt      time.Time // time of its latest fetch
+	logEndAtFetch  int64     // the leader's log end offset at that fetch
+	caughtUpAt     time.Time // the latest time at which it is known to have had the whole log
+	disconnectedAt time.Time // when it closed its connection; zero if it has fetched since
+	leftISRAt      time.Time // when it left the ISR; fetch requests that arrived before then are ignored
 }
 
 // event is something that happened to a partition. The kind field determines which other fields are used: the comment on
@@ -99,34 +112,34 @@ func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Dur
 }
 
 // step processes an event. It returns the high watermark and, if the ISR should change, a proposal for the controller.
-func (l *leader) step(e event) (highWatermark int64, wish *proposal) {
+func (l *leader) step(e event) (highWatermark int64, isrChange *proposal) {
 	for i := range l.followers {
-		if f := &l.followers[i]; e.logEnd > l.logEnd && f.proven == l.logEnd {
-			f.caughtUp = e.now // the follower had the whole log until now, however old its last fetch
+		if f := &l.followers[i]; e.logEnd > l.logEnd && f.provenOffset == l.logEnd {
+			f.caughtUpAt = e.now // the follower had the whole log until now, however old its last fetch
 		}
 	}
 	l.logEnd = max(l.logEnd, e.logEnd)
 	switch e.kind {
 	case fetched:
 		f := l.follower(e.broker)
-		if f == nil || e.asked.Before(f.left) {
+		if f == nil || e.asked.Before(f.leftISRAt) {
 			return l.highWatermark, nil
 		}
-		if l.isBack(f, &e) {
-			f.caughtUp, f.fetched = time.Time{}, time.Time{}
+		if l.hasReturned(f, &e) {
+			f.caughtUpAt, f.fetchedAt = time.Time{}, time.Time{}
 		}
 		f.noteFetch(&e)
-		if wish = l.expel(f, e.now); wish == nil {
-			wish = l.expand(f, e.now)
+		if isrChange = l.removeAfterDataLoss(f, e.now); isrChange == nil {
+			isrChange = l.expandISR(f, e.now)
 		}
 	case disconnected:
 		if f := l.follower(e.broker); f != nil {
-			f.hungUp = e.now
+			f.disconnectedAt = e.now
 		}
 	case ticked:
-		wish = l.shrink(e.now)
+		isrChange = l.shrinkISR(e.now)
 	case controllerDecided:
-		l.decided(&e)
+		l.applyControllerState(&e)
 	case proposalRefused:
 		if e.partitionEpoch == l.partitionEpoch && l.proposed != nil {
 			l.proposed, l.proposeFrom = nil, e.now.Add(refusedBackoff)
@@ -134,8 +147,8 @@ func (l *leader) step(e event) (highWatermark int64, wish *proposal) {
 	case minInSyncChanged:
 		l.setMinInSync(e.minInSync)
 	}
-	l.advance(e.now)
-	return l.highWatermark, wish
+	l.advanceHighWatermark(e.now)
+	return l.highWatermark, isrChange
 }
 
 // isSettled reports whether ticked events can be skipped, because no proposal is pending and all followers are in the ISR
@@ -145,23 +158,23 @@ func (l *leader) isSettled() bool {
 		return false
 	}
 	for i := range l.followers {
-		if l.followers[i].proven != l.logEnd {
+		if l.followers[i].provenOffset != l.logEnd {
 			return false
 		}
 	}
 	return true
 }
 
-// awaited returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
+// readyToJoin returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
 // read the partition again, because a follower that has caught up no longer lists the partition in its fetches. Such a
 // follower can be outside the ISR because, at its last fetch, it was not eligible or another ISR change was in flight.
-func (l *leader) awaited(now time.Time) (brokers []int32) {
+func (l *leader) readyToJoin(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
 	}
 	for i := range l.followers {
 		f := &l.followers[i]
-		if (f.proven < 0 || f.proven == l.logEnd) && !slices.Contains(l.isr, f.broker) && l.eligible(f.broker, f.epoch) {
+		if (f.provenOffset < 0 || f.provenOffset == l.logEnd) && !slices.Contains(l.isr, f.broker) && l.eligible(f.broker, f.epoch) {
 			brokers = append(brokers, f.broker)
 		}
 	}
@@ -177,103 +190,103 @@ func (l *leader) follower(broker int32) *follower {
 	return nil
 }
 
-// isBack reports whether a follower outside the ISR fetches for the first time since it left the ISR, closed its connection
+// hasReturned reports whether a follower outside the ISR fetches for the first time since it left the ISR, closed its connection
 // or registered again. It must then catch up anew, like a new replica. If the leader still treated it as having kept up, the
 // high watermark would stall for up to maxLag while the follower copies the records that it missed.
-func (l *leader) isBack(f *follower, e *event) bool {
-	return (f.proven < 0 || !f.hungUp.IsZero() || f.epoch != e.brokerEpoch) && !slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
+func (l *leader) hasReturned(f *follower, e *event) bool {
+	return (f.provenOffset < 0 || !f.disconnectedAt.IsZero() || f.epoch != e.brokerEpoch) && !slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
 }
 
 // noteFetch notes that a follower has everything below the offset that it asks for, and when it last had the whole log.
 func (f *follower) noteFetch(e *event) {
 	switch {
 	case e.offset >= e.logEnd:
-		f.caughtUp = e.now
-	case e.offset >= f.logEndAtFetch && f.fetched.After(f.caughtUp):
-		f.caughtUp = f.fetched // the follower now has all records that the leader had at the previous fetch
+		f.caughtUpAt = e.now
+	case e.offset >= f.logEndAtFetch && f.fetchedAt.After(f.caughtUpAt):
+		f.caughtUpAt = f.fetchedAt // the follower now has all records that the leader had at the previous fetch
 	}
-	f.epoch, f.proven, f.logStart = e.brokerEpoch, e.offset, e.logStart
-	f.fetched, f.logEndAtFetch, f.hungUp = e.now, e.logEnd, time.Time{}
+	f.epoch, f.provenOffset, f.logStart = e.brokerEpoch, e.offset, e.logStart
+	f.fetchedAt, f.logEndAtFetch, f.disconnectedAt = e.now, e.logEnd, time.Time{}
 }
 
 // hasKeptUp reports whether the follower has the whole log, or was caught up within the last maxLag and still seems to be
-// running (see isGone).
+// running (see seemsDead).
 func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
-	return f.proven == l.logEnd || now.Sub(f.caughtUp) <= l.maxLag && !l.isGone(f, now)
+	return f.provenOffset == l.logEnd || now.Sub(f.caughtUpAt) <= l.maxLag && !l.seemsDead(f, now)
 }
 
-// hungUpPatience is how long writers wait for a follower that has closed its connection. A follower that has only lost the
+// reconnectTimeout is how long writers wait for a follower that has closed its connection. A follower that has only lost the
 // connection reconnects sooner than this; Apache Kafka's followers reconnect after one second.
-const hungUpPatience = 1500 * time.Millisecond
+const reconnectTimeout = 1500 * time.Millisecond
 
-// isGone reports whether the process of a follower has probably ended. That is assumed if the follower has closed its
-// connection, has not come back within hungUpPatience, and has lacked records for at least a third of that time. Without
-// this rule acks=all would wait until the follower's session with the controller expires, which takes seconds. isGone
+// seemsDead reports whether the process of a follower has probably ended. That is assumed if the follower has closed its
+// connection, has not come back within reconnectTimeout, and has lacked records for at least a third of that time. Without
+// this rule acks=all would wait until the follower's session with the controller expires, which takes seconds. seemsDead
 // returns false for an in-sync follower if the ISR would have fewer than min.insync.replicas members without it.
-func (l *leader) isGone(f *follower, now time.Time) bool {
-	return !f.hungUp.IsZero() && now.Sub(f.hungUp) >= hungUpPatience && now.Sub(f.caughtUp) >= hungUpPatience/3 &&
+func (l *leader) seemsDead(f *follower, now time.Time) bool {
+	return !f.disconnectedAt.IsZero() && now.Sub(f.disconnectedAt) >= reconnectTimeout && now.Sub(f.caughtUpAt) >= reconnectTimeout/3 &&
 		(len(l.isr) > l.minInSync || !slices.Contains(l.isr, f.broker))
 }
 
-// counts reports whether the high watermark waits for the follower.
-func (l *leader) counts(f *follower, now time.Time) bool {
+// holdsHighWatermark reports whether the high watermark waits for the follower.
+func (l *leader) holdsHighWatermark(f *follower, now time.Time) bool {
 	if slices.Contains(l.isr, f.broker) || slices.Contains(l.proposed, f.broker) {
 		return true
 	}
 	// A follower that has kept up is about to join the ISR. Joining requires reaching the high watermark. If the high
 	// watermark did not wait for this follower, it might never join under a continuous stream of writes.
-	return f.proven >= 0 && l.hasKeptUp(f, now) && l.eligible(f.broker, f.epoch)
+	return f.provenOffset >= 0 && l.hasKeptUp(f, now) && l.eligible(f.broker, f.epoch)
 }
 
-// advance raises the high watermark. It does not move while fewer replicas are in sync than min.insync.replicas, as in
+// advanceHighWatermark raises the high watermark. It does not move while fewer replicas are in sync than min.insync.replicas, as in
 // Kafka: records on too few replicas are not committed.
-func (l *leader) advance(now time.Time) {
+func (l *leader) advanceHighWatermark(now time.Time) {
 	if len(l.isr) < l.minInSync {
 		return
 	}
 	to := l.logEnd
 	for i := range l.followers {
-		if f := &l.followers[i]; f.proven < to && l.counts(f, now) {
-			to = f.proven
+		if f := &l.followers[i]; f.provenOffset < to && l.holdsHighWatermark(f, now) {
+			to = f.provenOffset
 		}
 	}
 	l.highWatermark = max(l.highWatermark, to)
 }
 
-// expand proposes to add a follower to the ISR, if it has kept up. It must have everything below the high watermark, and
+// expandISR proposes to add a follower to the ISR, if it has kept up. It must have everything below the high watermark, and
 // everything from before this leader epoch.
-func (l *leader) expand(f *follower, now time.Time) *proposal {
+func (l *leader) expandISR(f *follower, now time.Time) *proposal {
 	if l.proposed != nil || slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) || !l.hasKeptUp(f, now) ||
-		f.proven < 0 || f.proven < l.highWatermark || f.proven < l.epochStart || !l.eligible(f.broker, f.epoch) {
+		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart || !l.eligible(f.broker, f.epoch) {
 		return nil
 	}
 	return l.propose(append(slices.Clone(l.isr), f.broker))
 }
 
-// expel proposes to remove an in-sync follower that lacks committed records, which means that it has lost data on its
+// removeAfterDataLoss proposes to remove an in-sync follower that lacks committed records, which means that it has lost data on its
 // disk. If that follower became leader, all replicas would lose those records.
-func (l *leader) expel(f *follower, now time.Time) *proposal {
-	if l.proposed != nil || f.proven >= l.highWatermark || !slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) {
+func (l *leader) removeAfterDataLoss(f *follower, now time.Time) *proposal {
+	if l.proposed != nil || f.provenOffset >= l.highWatermark || !slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) {
 		return nil
 	}
 	return l.propose(slices.DeleteFunc(slices.Clone(l.isr), func(broker int32) bool { return broker == f.broker }))
 }
 
-// shrink proposes to remove followers from the ISR that have not kept up or whose process has ended.
-func (l *leader) shrink(now time.Time) *proposal {
+// shrinkISR proposes to remove followers from the ISR that have not kept up or whose process has ended.
+func (l *leader) shrinkISR(now time.Time) *proposal {
 	if l.proposed != nil || len(l.isr) < 2 || now.Before(l.proposeFrom) {
 		return nil
 	}
 	isr := slices.Clone(l.isr)
 	drop := func(isLate func(*follower) bool, least int) {
 		for _, broker := range l.isr {
-			if f := l.follower(broker); f != nil && len(isr) > least && f.proven != l.logEnd && isLate(f) {
+			if f := l.follower(broker); f != nil && len(isr) > least && f.provenOffset != l.logEnd && isLate(f) {
 				isr = slices.DeleteFunc(isr, func(b int32) bool { return b == broker })
 			}
 		}
 	}
-	drop(func(f *follower) bool { return now.Sub(f.caughtUp) > l.maxLag }, 0)
-	drop(func(f *follower) bool { return l.isGone(f, now) }, l.minInSync)
+	drop(func(f *follower) bool { return now.Sub(f.caughtUpAt) > l.maxLag }, 0)
+	drop(func(f *follower) bool { return l.seemsDead(f, now) }, l.minInSync)
 	if len(isr) == len(l.isr) {
 		return nil
 	}
@@ -294,15 +307,15 @@ func (l *leader) propose(isr []int32) *proposal {
 
 func (l *leader) setMinInSync(n int) { l.minInSync = min(n, len(l.followers)+1) }
 
-// decided applies the controller's partition state, unless that state is not newer than the current one. It drops any
+// applyControllerState applies the controller's partition state, unless that state is not newer than the current one. It drops any
 // pending proposal, because the controller rejects proposals based on an older state.
-func (l *leader) decided(e *event) {
+func (l *leader) applyControllerState(e *event) {
 	if e.partitionEpoch <= l.partitionEpoch {
 		return
 	}
 	for i := range l.followers {
 		if f := &l.followers[i]; slices.Contains(l.isr, f.broker) && !slices.Contains(e.isr, f.broker) {
-			f.proven, f.left = -1, e.now
+			f.provenOffset, f.leftISRAt = -1, e.now
 		}
 	}
 	l.partitionEpoch, l.isr, l.proposed = e.partitionEpoch, e.isr, nil
@@ -316,9 +329,9 @@ func (l *leader) decided(e *event) {
 			followers = append(followers, *f)
 			continue
 		}
-		f := follower{broker: broker, epoch: -1, proven: -1, logStart: -1}
+		f := follower{broker: broker, epoch: -1, provenOffset: -1, logStart: -1}
 		if slices.Contains(e.isr, broker) {
-			f.caughtUp = e.now // an ISR member gets maxLag to send its first fetch
+			f.caughtUpAt = e.now // an ISR member gets maxLag to send its first fetch
 		}
 		followers = append(followers, f)
 	}

@@ -39,7 +39,7 @@ func TestLeader(t *testing.T) {
 	type step struct {
 		event         event
 		highWatermark int64
-		wish          []int32
+		isrChange     []int32
 	}
 	for _, tt := range []struct {
 		name  string
@@ -164,13 +164,13 @@ func TestLeader(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for i, s := range tt.steps {
-				highWatermark, wish := tt.core.step(s.event)
+				highWatermark, isrChange := tt.core.step(s.event)
 				var isr []int32
-				if wish != nil {
-					isr = wish.isr
+				if isrChange != nil {
+					isr = isrChange.isr
 				}
-				if highWatermark != s.highWatermark || !slices.Equal(isr, s.wish) {
-					t.Fatalf("step %d: high watermark %d, wish %v; want %d, %v", i, highWatermark, isr, s.highWatermark, s.wish)
+				if highWatermark != s.highWatermark || !slices.Equal(isr, s.isrChange) {
+					t.Fatalf("step %d: high watermark %d, wish %v; want %d, %v", i, highWatermark, isr, s.highWatermark, s.isrChange)
 				}
 			}
 		})
@@ -197,14 +197,14 @@ func TestRestartedFollowerJoinsAfterItsFirstFetch(t *testing.T) {
 		l.step(decision(20, 1, 1))
 		alive = true
 		for second := 21; second < 60; second++ {
-			if _, wish := l.step(event{kind: ticked, now: at(second), logEnd: 100}); wish != nil {
-				t.Fatalf("%d s after its last fetch the follower is proposed for the ISR: %v", second-1, wish.isr)
+			if _, isrChange := l.step(event{kind: ticked, now: at(second), logEnd: 100}); isrChange != nil {
+				t.Fatalf("%d s after its last fetch the follower is proposed for the ISR: %v", second-1, isrChange.isr)
 			}
-			if !slices.Equal(l.awaited(at(second)), []int32{2}) {
+			if !slices.Equal(l.readyToJoin(at(second)), []int32{2}) {
 				t.Fatal("the follower is not asked to fetch")
 			}
 		}
-		if _, wish := l.step(event{kind: fetched, now: at(60), asked: at(60), broker: 2, brokerEpoch: -1, offset: 100, logEnd: 100}); wish == nil {
+		if _, isrChange := l.step(event{kind: fetched, now: at(60), asked: at(60), broker: 2, brokerEpoch: -1, offset: 100, logEnd: 100}); isrChange == nil {
 			t.Error("the follower has fetched and is not proposed for the ISR")
 		}
 	}
@@ -242,12 +242,12 @@ func (w *replicaWorld) decision() event {
 	return event{kind: controllerDecided, partitionEpoch: w.epoch, isr: slices.Clone(w.isr), replicas: []int32{1, 2, 3}, minInSync: w.minimum}
 }
 
-func (w *replicaWorld) tell(e event) {
+func (w *replicaWorld) stepLeader(e event) {
 	before := w.core.highWatermark
 	e.now, e.logEnd = w.now, w.logEnd
-	after, wish := w.core.step(e)
-	if wish != nil {
-		w.requests = append(w.requests, wish)
+	after, isrChange := w.core.step(e)
+	if isrChange != nil {
+		w.requests = append(w.requests, isrChange)
 	}
 	if after < before {
 		w.t.Fatalf("the high watermark goes back from %d to %d", before, after)
@@ -256,8 +256,8 @@ func (w *replicaWorld) tell(e event) {
 		later := *w.core
 		later.followers = slices.Clone(later.followers)
 		hours := time.Duration(w.rand.IntN(100)) * time.Hour
-		if reached, wish := later.step(event{kind: ticked, now: w.now.Add(hours), logEnd: w.logEnd}); reached != after || wish != nil {
-			w.t.Fatalf("a settled leader moves by itself: high watermark %d instead of %d, wish %v", reached, after, wish)
+		if reached, isrChange := later.step(event{kind: ticked, now: w.now.Add(hours), logEnd: w.logEnd}); reached != after || isrChange != nil {
+			w.t.Fatalf("a settled leader moves by itself: high watermark %d instead of %d, wish %v", reached, after, isrChange)
 		}
 	}
 	w.check()
@@ -273,7 +273,7 @@ func (w *replicaWorld) check() {
 }
 
 func (w *replicaWorld) fetch(broker int32) {
-	w.tell(event{kind: fetched, asked: w.now, broker: broker, brokerEpoch: w.epochs[broker], offset: w.have[broker]})
+	w.stepLeader(event{kind: fetched, asked: w.now, broker: broker, brokerEpoch: w.epochs[broker], offset: w.have[broker]})
 	if w.rand.IntN(4) > 0 { // else the answer is lost
 		w.have[broker] += w.rand.Int64N(w.logEnd - w.have[broker] + 1)
 	}
@@ -314,24 +314,24 @@ func (w *replicaWorld) stepAtRandom() {
 	switch w.rand.IntN(12) {
 	case 0, 1, 2:
 		w.logEnd += 1 + w.rand.Int64N(5)
-		w.tell(event{kind: appended})
+		w.stepLeader(event{kind: appended})
 	case 3, 4, 5, 6:
 		if w.alive[broker] {
 			w.fetch(broker)
 		}
 	case 7:
 		w.now = w.now.Add(time.Duration(w.rand.IntN(20_000)) * time.Millisecond)
-		w.tell(event{kind: ticked})
+		w.stepLeader(event{kind: ticked})
 	case 8:
 		w.decide()
 	case 9:
 		if len(w.answers) > 0 {
 			e := w.answers[0]
 			w.answers = w.answers[1:]
-			w.tell(e)
+			w.stepLeader(e)
 		}
 	case 10:
-		w.tell(w.decision()) // a command, perhaps one that is known
+		w.stepLeader(w.decision()) // a command, perhaps one that is known
 	case 11:
 		if w.rand.IntN(10) > 0 {
 			return
@@ -359,10 +359,10 @@ func TestLeaderCommitsOnlyWhatTheISRHas(t *testing.T) {
 				w.decide()
 			}
 			for _, answer := range w.answers {
-				w.tell(answer)
+				w.stepLeader(answer)
 			}
 			w.answers = nil
-			w.tell(w.decision())
+			w.stepLeader(w.decision())
 			w.now = w.now.Add(time.Second)
 			for broker := int32(2); broker <= 3; broker++ {
 				w.fetch(broker)

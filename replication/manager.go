@@ -159,7 +159,7 @@ func (m *Manager) RunTick() {
 			continue
 		}
 		if role := p.Role(); role.Leader == m.opts.BrokerID && p.Err() == nil {
-			p.tell(role.LeaderEpoch, event{kind: ticked, now: now}, 0)
+			p.stepLeader(role.LeaderEpoch, event{kind: ticked, now: now}, 0)
 		}
 	}
 }
@@ -169,11 +169,11 @@ func (m *Manager) FollowerDisconnected(broker int32) {
 	now := m.opts.Now()
 	for p := range m.All() {
 		if role := p.Role(); role.Leader == m.opts.BrokerID && slices.Contains(role.Replicas, broker) {
-			p.tell(role.LeaderEpoch, event{kind: disconnected, now: now, broker: broker}, 0)
+			p.stepLeader(role.LeaderEpoch, event{kind: disconnected, now: now, broker: broker}, 0)
 		}
 	}
 	if !m.opts.NoBackground {
-		time.AfterFunc(hungUpPatience, m.RunTick)
+		time.AfterFunc(reconnectTimeout, m.RunTick)
 	}
 }
 
@@ -313,7 +313,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 			p = m.create(c, settings.Log, &topic.traffic)
 			partitions[c.Partition] = p
 		}
-		if err := p.become(c, settings.MinInSyncReplicas); err != nil {
+		if err := p.applyRole(c, settings.MinInSyncReplicas); err != nil {
 			if isTemporary(err) {
 				m.unready[p] = isOld(c, m.opts.BrokerID)
 			}

@@ -12,7 +12,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Partition is one replica that this broker hosts.
+// Partition is one replica that this broker hosts. It is in one of these states:
+//
+//   - Leader: the role names this broker, and the field leader holds the state machine of the leader epoch.
+//   - Follower: the role names another broker, from which a fetcher copies records, or no broker.
+//   - Without a log: the log could not be opened, and openErr says why. Roles are still applied, so that the replica can
+//     start as soon as it gets a log; see Manager.startUnready.
+//   - Closed: the replica was stopped. This state is final; if the partition returns, it gets a new Partition.
+//
+// Invariant: a writer is acknowledged as replicated only by a high watermark of the leader epoch in which it waits. In a later
+// epoch the log may have been truncated, and the same offset may hold another record.
 //
 // Lock order: Partition.mu, then gate, leaderMu, then the log's own locks. waiters.mu, committed.mu and lowWatermark.mu are
 // leaf locks: no other lock is taken while one of them is held.
@@ -191,7 +200,7 @@ func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool)
 	var best *follower
 	for i := range p.leader.followers {
 		f := &p.leader.followers[i]
-		if f.proven >= offset && f.logStart <= offset && (best == nil || f.proven > best.proven) &&
+		if f.provenOffset >= offset && f.logStart <= offset && (best == nil || f.provenOffset > best.provenOffset) &&
 			slices.Contains(p.leader.isr, f.broker) && isNear(f.broker) {
 			best = f
 		}
@@ -285,7 +294,7 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16) error {
 func (p *Partition) appended(leaderEpoch int32, firstOffset, size, records int64) {
 	p.Traffic.MessagesIn.Add(records)
 	p.Traffic.BytesIn.Add(size)
-	p.tell(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
+	p.stepLeader(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
 }
 
 // DivergingEpoch returns where a follower's log diverges from the leader's log l, nil if it does not (KIP-595). The other
@@ -324,16 +333,16 @@ func (p *Partition) NoteFetch(leaderEpoch int32, f FollowerFetch) error {
 	if f.Received.IsZero() {
 		f.Received = now
 	}
-	p.tell(leaderEpoch, event{
+	p.stepLeader(leaderEpoch, event{
 		kind: fetched, now: now, broker: f.Broker, brokerEpoch: f.BrokerEpoch, offset: f.Offset, logStart: f.LogStartOffset, asked: f.Received,
 	}, 0)
 	return nil
 }
 
-// tell passes an event to the [leader] state machine, if this broker still leads in leaderEpoch, and acts on the result:
+// stepLeader passes an event to the [leader] state machine, if this broker still leads in leaderEpoch, and acts on the result:
 // it raises the high watermark, wakes waiting requests, and proposes an ISR change to the controller. The argument written
 // is the number of bytes by which the log has grown.
-func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
+func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	p.leaderMu.Lock()
 	l := p.log.Load()
 	if p.leader == nil || l == nil || p.role.Load().LeaderEpoch != leaderEpoch {
@@ -345,11 +354,11 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	}
 	e.logEnd = l.LogEndOffset()
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()
-	reached, wish := p.leader.step(e)
-	var awaited []int32
+	reached, isrChange := p.leader.step(e)
+	var readyToJoin []int32
 	if e.kind == ticked {
 		p.isSettled.Store(p.leader.isSettled())
-		awaited = p.leader.awaited(e.now)
+		readyToJoin = p.leader.readyToJoin(e.now)
 	} else if p.isSettled.Load() {
 		p.isSettled.Store(false)
 	}
@@ -359,11 +368,12 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	}
 	p.leaderMu.Unlock()
 
+	// The log has its new high watermark before any writer is answered, so a producer can read what was acknowledged to it.
 	if moved {
 		p.committed.reached(leaderEpoch, reached)
 	}
-	if wish != nil {
-		p.manager.isrs.request(p, leaderEpoch, wish)
+	if isrChange != nil {
+		p.manager.isrs.request(p, leaderEpoch, isrChange)
 	}
 	if e.kind != appended {
 		p.lowWatermark.wake()
@@ -371,8 +381,8 @@ func (p *Partition) tell(leaderEpoch int32, e event, written int64) {
 	if p.waiters.count.Load() == 0 {
 		return
 	}
-	if len(awaited) > 0 {
-		p.waiters.markFeeds(awaited)
+	if len(readyToJoin) > 0 {
+		p.waiters.markFeeds(readyToJoin)
 	}
 	var g growth
 	g[log.UpToLogEnd] = written
@@ -472,8 +482,8 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 	}
 }
 
-// become applies the role that a command gives. A command that is older than the present role changes nothing.
-func (p *Partition) become(c *Command, minInSyncReplicas int) error {
+// applyRole applies the role that a command gives. A command that is older than the present role changes nothing.
+func (p *Partition) applyRole(c *Command, minInSyncReplicas int) error {
 	role := &Role{
 		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch,
 		Replicas: c.Replicas, Adding: c.Adding, ISR: c.ISR, MinISR: min(minInSyncReplicas, len(c.Replicas)),
@@ -495,7 +505,7 @@ func (p *Partition) setMinInSyncReplicas(n int) {
 	role := *p.role.Load()
 	role.MinISR = min(n, len(role.Replicas))
 	p.role.Store(&role)
-	p.tell(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: n}, 0)
+	p.stepLeader(role.LeaderEpoch, event{kind: minInSyncChanged, minInSync: n}, 0)
 }
 
 // setRole applies a new role, with p.mu held.
@@ -506,7 +516,7 @@ func (p *Partition) setRole(role *Role) error {
 		return p.beginEpoch(role)
 	}
 	p.role.Store(role)
-	p.tell(role.LeaderEpoch, role.event(p.manager.opts.Now()), 0)
+	p.stepLeader(role.LeaderEpoch, role.event(p.manager.opts.Now()), 0)
 	return nil
 }
 
@@ -517,6 +527,9 @@ func (r *Role) event(now time.Time) event {
 
 // beginEpoch applies a role with a new leader epoch. From then on the log refuses appends from the previous epoch, and the
 // writers still waiting in that epoch get an error.
+//
+// The role, the log's epoch, the state machine and the list of writers change together under leaderMu, so stepLeader never
+// applies an event of one epoch to the next. Callbacks run after the lock is released, because they may call the partition.
 func (p *Partition) beginEpoch(role *Role) error {
 	leads := role.Leader == p.brokerID
 	p.leaderMu.Lock()
@@ -547,7 +560,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 		return fmt.Errorf("begin leader epoch %d of %v: %w", role.LeaderEpoch, p.TopicPartition, err)
 	}
 	if leads {
-		p.tell(role.LeaderEpoch, event{kind: ticked}, 0) // advances the high watermark if this is the only in-sync replica
+		p.stepLeader(role.LeaderEpoch, event{kind: ticked}, 0) // advances the high watermark if this is the only in-sync replica
 	}
 	return nil
 }

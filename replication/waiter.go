@@ -12,19 +12,19 @@ import (
 // the reader: followers read up to the log end offset, consumers up to the high watermark or the last stable offset. A
 // Waiter costs one struct and one registration per partition, but no goroutine or timer.
 type Waiter struct {
-	upTo    log.UpTo
-	missing atomic.Int64 // bytes still needed before the waiter is woken
-	fired   atomic.Bool
-	wake    func()
-	places  []place
+	upTo          log.UpTo
+	missing       atomic.Int64 // bytes still needed before the waiter is woken
+	fired         atomic.Bool
+	wake          func()
+	registrations []registration
 }
 
-// place is a waiter's registration with one partition: a node in the partition's doubly linked list of waiters. The links
+// registration is a waiter's entry with one partition: a node in the partition's doubly linked list of waiters. The links
 // are guarded by the partition's waiters.mu.
-type place struct {
+type registration struct {
 	waiter     *Waiter
 	partition  *Partition
-	next, prev *place
+	next, prev *registration
 }
 
 // Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock
@@ -32,15 +32,15 @@ type place struct {
 // leadership changes, or by Fire. For followers it is also called when the high watermark moves.
 //
 // After Wait, the caller must check how many bytes are already available. It then calls Cancel if there are enough, and
-// otherwise passes the number to Came.
+// otherwise passes the number to AddAvailable.
 func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *Waiter {
-	w := &Waiter{upTo: upTo, wake: wake, places: make([]place, len(partitions))}
+	w := &Waiter{upTo: upTo, wake: wake, registrations: make([]registration, len(partitions))}
 	w.missing.Store(max(missing, 1))
 	for i, p := range partitions {
-		w.places[i] = place{waiter: w, partition: p}
+		w.registrations[i] = registration{waiter: w, partition: p}
 	}
 	for i, p := range partitions { // the waiter can be woken as soon as the first one is added
-		p.waiters.add(&w.places[i])
+		p.waiters.add(&w.registrations[i])
 	}
 	if w.fired.Load() {
 		w.leave() // remove the registrations added after it was woken
@@ -48,9 +48,9 @@ func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *W
 	return w
 }
 
-// Came counts size bytes that were already available when the waiter was registered. Bytes appended while the caller was
+// AddAvailable counts size bytes that were already available when the waiter was registered. Bytes appended while the caller was
 // counting may be counted twice. That wakes the waiter too early, which is better than too late.
-func (w *Waiter) Came(size int64) {
+func (w *Waiter) AddAvailable(size int64) {
 	if w.missing.Add(-size) <= 0 {
 		w.Fire()
 	}
@@ -73,8 +73,8 @@ func (w *Waiter) Cancel() bool {
 }
 
 func (w *Waiter) leave() {
-	for i := range w.places {
-		w.places[i].partition.waiters.remove(&w.places[i])
+	for i := range w.registrations {
+		w.registrations[i].partition.waiters.remove(&w.registrations[i])
 	}
 }
 
@@ -82,11 +82,11 @@ func (w *Waiter) leave() {
 type waiterList struct {
 	count atomic.Int32 // number of registered waiters and feed entries; read without mu, because most appends find none
 	mu    sync.Mutex
-	first *place
+	first *registration
 	feeds []*FeedEntry // the partition's entries in the followers' fetch sessions
 }
 
-func (l *waiterList) add(p *place) {
+func (l *waiterList) add(p *registration) {
 	l.mu.Lock()
 	p.next = l.first
 	if l.first != nil {
@@ -97,7 +97,7 @@ func (l *waiterList) add(p *place) {
 	l.mu.Unlock()
 }
 
-func (l *waiterList) remove(p *place) {
+func (l *waiterList) remove(p *registration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p.prev == nil && l.first != p {

@@ -46,12 +46,12 @@ func TestWaiterOfWhatWasThereAndWhatComes(t *testing.T) {
 	woken := 0
 	w := Wait([]*Partition{p}, log.UpToHighWatermark, 100, func() { woken++ })
 	p.waiters.grown(growth{30})
-	w.Came(60)
+	w.AddAvailable(60)
 	if woken != 0 {
 		t.Fatal("woken by 90 of 100 bytes")
 	}
 	p.waiters.grown(growth{10})
-	w.Came(10)
+	w.AddAvailable(10)
 	if woken != 1 || p.waiters.count.Load() != 0 {
 		t.Errorf("woken %d times, %d places", woken, p.waiters.count.Load())
 	}

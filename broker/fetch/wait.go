@@ -79,7 +79,7 @@ func (f *fetch) park() bool {
 	if available >= f.minBytes {
 		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.look itself
 	}
-	f.waiter.Came(available)
+	f.waiter.AddAvailable(available)
 	f.waitFor(f.waiter)
 	return true
 }

@@ -13,23 +13,23 @@ import (
 
 // The maximum number of replicas in one AssignReplicasToDirs request, and of failed replicas in one heartbeat.
 const (
-	dirsAssignedAtOnce = 2000
-	failuresToldAtOnce = 2000
+	maxDirAssignments = 2000
+	maxFailedReplicas = 2000
 )
 
 // failedReplicas returns the replicas whose logs this broker cannot read or write, and which must be reported to the
-// controller individually. It omits those for which isTold returns true, meaning that the list of failed directories
+// controller individually. It omits those for which isReported returns true, meaning that the list of failed directories
 // already covers them.
-func failedReplicas(replicas *replication.Manager, isTold func(p *replication.Partition, dir string) bool) []protocol.TopicPartition {
+func failedReplicas(replicas *replication.Manager, isReported func(p *replication.Partition, dir string) bool) []protocol.TopicPartition {
 	var failed []failedReplica
 	for p := range replicas.Failed() {
-		if l, err := p.Log(); err == nil && isTold(p, l.DataDir()) {
+		if l, err := p.Log(); err == nil && isReported(p, l.DataDir()) {
 			continue
 		}
 		role := p.Role()
 		failed = append(failed, failedReplica{p.TopicPartition, len(role.ISR) > 1, len(role.Replicas) > 1})
 	}
-	return firstToReplace(failed, failuresToldAtOnce)
+	return firstToReplace(failed, maxFailedReplicas)
 }
 
 // failedReplica is an in-sync replica whose log this broker cannot read or write.
@@ -79,7 +79,7 @@ func (n *Node) AssignDirs(ctx context.Context) {
 	if len(misplaced) > 0 || !complete {
 		n.dirsAssigned.Store(nil)
 	}
-	for some := range slices.Chunk(misplaced, dirsAssignedAtOnce) {
+	for some := range slices.Chunk(misplaced, maxDirAssignments) {
 		results, err := n.Metadata.AssignReplicasToDirs(ctx, metadata.AssignReplicasToDirs{Broker: n.NodeID, Epoch: n.Epoch(), Assignments: some})
 		if err != nil {
 			n.Logger.Debug("cannot report the directories of replicas to the controller, will try again", "err", err)

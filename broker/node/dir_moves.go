@@ -16,6 +16,12 @@ import (
 // dirMoves moves replicas between the data directories of this broker (KIP-113). A move copies the current log to a future
 // log. When the future log has caught up, it replaces the current one. Each move has a goroutine. The semaphore
 // dirMoves.slots limits how many moves copy at the same time; the other moves wait.
+//
+// A move is wanted while this broker does not host the replica yet, then waits for a slot, then copies, and ends with the swap.
+// Until the swap, clients and followers use only the current log, so a failed or cancelled move just deletes the future log.
+//
+// Invariant: a partition has at most one move. Its goroutine removes its entry from moves only if it has not been cancelled,
+// because after a cancellation the entry and the future log may belong to the next move.
 type dirMoves struct {
 	n     *Node
 	slots chan struct{}

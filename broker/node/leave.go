@@ -37,7 +37,7 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 				n.Logger.Warn("delaying the shutdown: the cluster needs this broker", "reason", reason, "atMost", limit.String())
 			}
 			lastReason, lastAnswer = reason, time.Now()
-		case n.isLast() || time.Since(lastAnswer) > controllerSilenceLimit:
+		case n.isLastAlive() || time.Since(lastAnswer) > controllerSilenceLimit:
 			// It is normal that no controller is left when a whole cluster is shut down. There is then no way to know whether
 			// the other brokers will return.
 			return
@@ -62,7 +62,7 @@ func (n *Node) hasPermissionToStop() bool {
 
 // requestStop asks the controller once whether this broker may stop. It returns the reason to wait, or "" if it may.
 func (n *Node) requestStop(ctx context.Context) (waitReason string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, shutdownSilence)
+	ctx, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 	defer cancel()
 	result, err := n.heartbeat(ctx, func(h *metadata.BrokerHeartbeat) { h.AsksToStop = true })
 	if err != nil || result.MayStop || result.WaitReason != "" {

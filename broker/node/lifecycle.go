@@ -18,12 +18,12 @@ const (
 	// heartbeatRetryInterval is the pause between heartbeats while the broker waits for the controller's permission to
 	// serve or to stop.
 	heartbeatRetryInterval = 50 * time.Millisecond
-	// shutdownPatience limits the wait for the permission to stop.
-	shutdownPatience = 20 * time.Second
-	// handOverPatience bounds the wait for followers to copy all records of a stopping broker.
-	handOverPatience = 3 * time.Second
-	// shutdownSilence is how long a stopping broker waits for a controller that does not answer.
-	shutdownSilence = 3 * time.Second
+	// controlledShutdownTimeout limits the wait for the permission to stop.
+	controlledShutdownTimeout = 20 * time.Second
+	// handOverTimeout bounds the wait for followers to copy all records of a stopping broker.
+	handOverTimeout = 3 * time.Second
+	// controllerRequestTimeout is how long a stopping broker waits for a controller that does not answer.
+	controllerRequestTimeout = 3 * time.Second
 )
 
 // Register registers this broker with the cluster. The broker starts out fenced and stays so until [Node.Unfence] succeeds,
@@ -174,7 +174,7 @@ func (n *Node) Epoch() int64 {
 // heartbeat sends one heartbeat to the controller, with the failed data directories and replicas of this broker. The
 // callback can set further fields before it is sent.
 func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartbeat)) (metadata.BrokerHeartbeatResult, error) {
-	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.leaving.Load()}
+	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.wantsShutdown.Load()}
 	offline := map[string]protocol.UUID{}
 	for _, d := range n.opts.Logs.Dirs() {
 		if d.Err != nil {
@@ -195,7 +195,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 // Unfence sends heartbeats until the controller unfences this broker. From then on the broker can lead partitions and be
 // in sync.
 func (n *Node) Unfence(ctx context.Context) error {
-	attempt, cancel := context.WithTimeout(ctx, shutdownSilence)
+	attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 	n.AssignDirs(attempt) // do this first, because the controller elects leaders when it unfences the broker
 	cancel()
 	failing := request.RetryLog{Last: time.Now()} // so that the usual short wait is not logged
@@ -254,24 +254,24 @@ func (n *Node) keepAlive(ctx context.Context) {
 }
 
 // Resign hands over this broker's leaderships before it stops. It returns when all other brokers know the new leaders, or
-// immediately if no other broker is alive. It gives up after shutdownPatience. Before the hand-over it may wait for the
+// immediately if no other broker is alive. It gives up after controlledShutdownTimeout. Before the hand-over it may wait for the
 // controller's permission; see awaitPermissionToStop.
 func (n *Node) Resign(ctx context.Context) {
 	if !n.opts.Clustered || !n.opts.Ready() || !n.Config().Broker().Network.ControlledShutdownEnable {
 		return
 	}
 	n.awaitPermissionToStop(ctx)
-	ctx, cancel := context.WithTimeout(ctx, shutdownPatience)
+	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout)
 	defer cancel()
-	if !n.isLast() {
+	if !n.isLastAlive() {
 		n.prepareHandOver(ctx)
 	}
 	// keepAlive continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
 	// and the controller does not give this broker leaderships again.
-	n.leaving.Store(true)
+	n.wantsShutdown.Store(true)
 	answered := time.Now()
-	for ctx.Err() == nil && !n.isLast() && time.Since(answered) < shutdownSilence {
-		attempt, cancel := context.WithTimeout(ctx, shutdownSilence)
+	for ctx.Err() == nil && !n.isLastAlive() && time.Since(answered) < controllerRequestTimeout {
+		attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		cancel()
 		if err == nil {
@@ -286,7 +286,7 @@ func (n *Node) Resign(ctx context.Context) {
 		}
 	}
 	switch {
-	case n.isLast():
+	case n.isLastAlive():
 	case n.leadsForOthers():
 		n.Logger.Warn("shutting down without having handed over all partition leaderships")
 	default:
@@ -306,17 +306,17 @@ func (n *Node) leadsForOthers() bool {
 	return false
 }
 
-// prepareHandOver waits until the followers have copied all records, but not longer than handOverPatience.
+// prepareHandOver waits until the followers have copied all records, but not longer than handOverTimeout.
 func (n *Node) prepareHandOver(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if behind := n.Replicas.PrepareHandOver(ctx); len(behind) > 0 {
 		n.Logger.Warn("followers have not copied everything; records acknowledged with acks=1 may be lost", "partitions", len(behind), "first", behind[0].String())
 	}
 }
 
-// isLast reports whether no other broker is alive.
-func (n *Node) isLast() bool {
+// isLastAlive reports whether no other broker is alive.
+func (n *Node) isLastAlive() bool {
 	for _, other := range n.Image().Brokers() {
 		if other.ID != n.NodeID && !other.Fenced {
 			return false

@@ -25,11 +25,11 @@ type Options struct {
 // Node is this broker as a member of the cluster.
 type Node struct {
 	*request.Context
-	opts        Options
-	moves       *dirMoves
-	incarnation protocol.UUID
-	epoch       atomic.Int64 // epoch of the registration
-	leaving     atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
+	opts          Options
+	moves         *dirMoves
+	incarnation   protocol.UUID
+	epoch         atomic.Int64 // epoch of the registration
+	wantsShutdown atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
 	// dirsAssigned is the last metadata image in which AssignDirs found every replica's directory recorded correctly. It is
 	// nil if AssignDirs has to check the replicas again, for example after one was moved.
 	dirsAssigned atomic.Pointer[metadata.Image]

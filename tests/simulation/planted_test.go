@@ -23,10 +23,10 @@ type plantedBug struct {
 
 var plantedBugs = []plantedBug{
 	{"acknowledges before replication", "replication/partition.go", "	if !a.Replicated {", "	if !a.Replicated || BUG {"},
-	{"commits what one replica has", "replication/leader.go", "f.proven < to && l.counts(f, now)", "!BUG && f.proven < to && l.counts(f, now)"},
+	{"commits what one replica has", "replication/leader.go", "f.provenOffset < to && l.holdsHighWatermark(f, now)", "!BUG && f.provenOffset < to && l.holdsHighWatermark(f, now)"},
 	{"commits by the new ISR before the controller has agreed", "replication/leader.go", "	l.proposed = isr\n", "	l.proposed = isr\n	if BUG {\n		l.isr = isr\n	}\n"},
 	{"lets a follower join the ISR that lacks committed records", "replication/leader.go",
-		"!l.hasKeptUp(f, now) ||\n		f.proven < 0 || f.proven < l.highWatermark || f.proven < l.epochStart ||", "!BUG && (!l.hasKeptUp(f, now) ||\n		f.proven < 0 || f.proven < l.highWatermark || f.proven < l.epochStart) ||"},
+		"!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart ||", "!BUG && (!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart) ||"},
 	{"does not tell followers where their logs part", "replication/partition.go", "	if lastFetchedEpoch < 0 {", "	if lastFetchedEpoch < 0 || BUG {"},
 	{"truncates to the high watermark", "replication/partition.go", "		err = l.BecomeFollower(role.LeaderEpoch)\n",
 		"		err = l.BecomeFollower(role.LeaderEpoch)\n		if BUG {\n			l.TruncateTo(l.HighWatermark(), role.LeaderEpoch)\n		}\n"},
