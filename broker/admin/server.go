@@ -43,20 +43,23 @@ type Options struct {
 	Version string       // version of this program
 	Logger  *slog.Logger // default: discard
 	NoDebug bool         // profiles and /acls/unused are not served, not even to this machine
+	// ProbesOnly gives other machines only /livez and /readyz, without the problems that /readyz lists.
+	ProbesOnly bool
 }
 
 // Server is an open administration port.
 type Server struct {
-	listener net.Listener
-	server   *http.Server
-	version  string
-	host     string // host part of Options.Address
-	loopback bool   // only this machine reaches the port
-	noDebug  bool   // see Options.NoDebug
-	started  time.Time
-	broker   atomic.Pointer[Broker]
-	forming  atomic.Int64 // Unix time in nanoseconds of the last SetForming
-	slots    chan struct{}
+	listener   net.Listener
+	server     *http.Server
+	version    string
+	host       string // host part of Options.Address
+	loopback   bool   // only this machine reaches the port
+	noDebug    bool   // see Options.NoDebug
+	probesOnly bool   // see Options.ProbesOnly
+	started    time.Time
+	broker     atomic.Pointer[Broker]
+	forming    atomic.Int64 // Unix time in nanoseconds of the last SetForming
+	slots      chan struct{}
 }
 
 // Listen opens the port and serves it until Close.
@@ -73,7 +76,8 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("administration port: %w", err)
 	}
-	s := &Server{listener: listener, version: opts.Version, host: host, noDebug: opts.NoDebug, started: time.Now(), slots: make(chan struct{}, maxRequests)}
+	s := &Server{listener: listener, version: opts.Version, host: host, noDebug: opts.NoDebug, probesOnly: opts.ProbesOnly,
+		started: time.Now(), slots: make(chan struct{}, maxRequests)}
 	s.server = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: headerTimeout,
@@ -85,7 +89,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	}
 	if addr, ok := netip.AddrFromSlice(listener.Addr().(*net.TCPAddr).IP); ok && addr.Unmap().IsLoopback() {
 		s.loopback = true
-	} else {
+	} else if !opts.ProbesOnly {
 		logger.Warn("The administration port has no authentication and is open to other machines", "address", s.Address())
 	}
 	go func() {
@@ -159,7 +163,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "this path is turned off by barnabas.admin.debug.enable=false", http.StatusForbidden)
 			return
 		}
-		if !isPublic(r.URL.Path) && !isLocal(r) {
+		if (!isPublic(r.URL.Path) || s.probesOnly && !isProbe(r.URL.Path)) && !isLocal(r) {
 			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
 			return
 		}
@@ -167,7 +171,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			defer c.begin()()
 		}
 		// Probes are never refused for load: the orchestrator kills the process when they fail.
-		if r.URL.Path != "/livez" && r.URL.Path != "/readyz" {
+		if !isProbe(r.URL.Path) {
 			select {
 			case s.slots <- struct{}{}:
 				defer func() { <-s.slots }()
@@ -189,6 +193,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 func isPublic(path string) bool {
 	return path == "/" || path == "/metrics" || path == "/livez" || path == "/readyz"
 }
+
+func isProbe(path string) bool { return path == "/livez" || path == "/readyz" }
 
 // isAddressed reports whether the request was meant for this server. It accepts only known names in the Host header, because
 // a hostile web page can make its own host name resolve to this machine (DNS rebinding). There is one exception. A port that
@@ -222,7 +228,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	return err == nil && own != "" && host == own // exact match only: anyone could own the name <hostname>.<domain>
 }
 
-func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	b := s.broker.Load()
 	if b == nil && time.Since(time.Unix(0, s.forming.Load())) < formingPeriod {
 		fmt.Fprintln(w, "ok: waiting for the other controllers of a new cluster")
@@ -237,6 +243,9 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	fmt.Fprintln(w, "ok")
+	if s.probesOnly && !isLocal(r) {
+		return
+	}
 	for _, problem := range (*b).Problems() {
 		fmt.Fprintln(w, "degraded:", problem)
 	}

@@ -23,6 +23,7 @@ type Broker struct {
 	MetadataLogDir   string    `key:"metadata.log.dir"`        // default: the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off
 	AdminDebug       bool      `key:"barnabas.admin.debug.enable"`
+	AdminProbesOnly  bool      `key:"barnabas.admin.probes.only"`
 	LogFormat        string    `key:"barnabas.log.format"` // kafka or json
 	LogLevel         string    `key:"barnabas.log.level"`  // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
 	PrincipalMapping string    `key:"ssl.principal.mapping.rules"`

@@ -70,8 +70,8 @@ func (c *Config) Weaknesses() []Weakness {
 			add(allLocal, "super.users", "%s is a super user, so unauthenticated clients may do everything", user)
 		}
 	}
-	if host, _, err := net.SplitHostPort(c.broker.AdminListener); err == nil && !isLoopback(host) {
-		add(false, "barnabas.admin.listener", "the administration port has no authentication and is open to other machines; barnabas.metrics.listener serves metrics with authentication")
+	if host, _, err := net.SplitHostPort(c.broker.AdminListener); err == nil && !isLoopback(host) && !c.broker.AdminProbesOnly {
+		add(false, "barnabas.admin.listener", "the administration port has no authentication and is open to other machines; barnabas.admin.probes.only limits it to health probes, and barnabas.metrics.listener serves metrics with authentication")
 	}
 	return list
 }

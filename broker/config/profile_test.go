@@ -121,3 +121,9 @@ func TestStrictLooksAtTLSOfHTTPListeners(t *testing.T) {
 		}
 	}
 }
+
+func TestStrictAllowsAdminPortWithProbesOnly(t *testing.T) {
+	if found := weaknesses(t, "security.profile=strict", "barnabas.admin.listener=:9644", "barnabas.admin.probes.only=true"); len(found) > 0 {
+		t.Error(found)
+	}
+}

@@ -37,7 +37,8 @@ func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*adm
 	if address == "" {
 		return nil, nil
 	}
-	port, err := admin.Listen(ctx, admin.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug})
+	port, err := admin.Listen(ctx, admin.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug,
+		ProbesOnly: c.Broker().AdminProbesOnly})
 	if err != nil {
 		if c.IsSet(adminListenerKey) {
 			return nil, err

@@ -66,7 +66,7 @@ ssl.key.password: pa$$word
 		"defaults": {},
 		"cluster":  {"replicas": 3},
 		"everything": {
-			"replicas": 3, "clusterId": "5L6g3nShT-eMCtK--X86sw", "podMonitor": map[string]any{"enabled": true},
+			"replicas": 3, "clusterId": "5L6g3nShT-eMCtK--X86sw", "podMonitor": map[string]any{"enabled": true}, "metrics": map[string]any{"anonymous": true},
 			"tls": map[string]any{"secretName": "barnabas-tls"}, "listener": map[string]any{"securityProtocol": "SSL"},
 			"config":        settings,
 			"env":           []any{map[string]any{"name": "KAFKA_SUPER_USERS", "value": "User:admin"}},

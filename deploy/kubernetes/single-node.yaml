@@ -41,8 +41,6 @@ spec:
               app.kubernetes.io/instance: barnabas
     - ports:
         - port: clients
-    - ports:
-        - port: metrics
 ---
 # Clients bootstrap here.
 apiVersion: v1
@@ -145,6 +143,8 @@ spec:
               value: "CLIENTS://$(POD_NAME).barnabas-nodes.$(POD_NAMESPACE).svc.cluster.local:9092"
             - name: KAFKA_BARNABAS_ADMIN_LISTENER
               value: ":9644"
+            - name: KAFKA_BARNABAS_ADMIN_PROBES_ONLY
+              value: "true"
             - name: KAFKA_DEFAULT_REPLICATION_FACTOR
               value: "1"
             - name: KAFKA_INTER_BROKER_LISTENER_NAME

@@ -39,8 +39,29 @@ tls:
 # Settings of Apache Kafka's server.properties, for example log.retention.hours: "48".
 config: {}
 
-# Further environment variables, for example passwords from a Secret.
+# Settings whose values are in a Secret, and so not in the StatefulSet. They take precedence over config. For example
+# barnabas.scram.users: {name: barnabas-admin, key: users}.
+secretConfig: {}
+
+# Directories with files that settings name, such as a keytab. Each has a mountPath and the source of a volume, for example
+# {mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}. They are read-only.
+files: []
+
+# Further environment variables.
 env: []
+
+# Ports of the web console, and of the schema registry with the REST API; 0: off. They use HTTPS if tls.secretName is set.
+console:
+  port: 0
+http:
+  port: 0
+
+# Metrics name all topics and groups, so other pods get none by default. networkPolicy.monitoring says which pods reach them.
+metrics:
+  # Port on which a user with Describe on the cluster logs in; 0: off. It uses HTTPS if tls.secretName is set.
+  port: 0
+  # true: port 9644 serves the metrics without a login. security.profile=strict refuses that.
+  anonymous: false
 
 # A larger size later needs more than helm upgrade: see "A disk is full" in docs/operations.md.
 persistence:
@@ -60,13 +81,17 @@ networkPolicy:
   enabled: true
   # Peers that may connect to the client port; empty: all. See NetworkPolicyPeer.
   clients: []
-  # Peers that may read the metrics, which name topics and groups; empty: all. Probes of
+  # Peers that may connect to the ports of console and http; empty: the same as clients.
+  web: []
+  # Peers that may connect to the ports of the metrics; empty: none. Probes of
   # Kubernetes come from the node and need no entry.
   monitoring: []
 
-# Metrics for the Prometheus operator.
+# Metrics for the Prometheus operator. It needs networkPolicy.monitoring, and metrics.port or metrics.anonymous.
 podMonitor:
   enabled: false
+  # With metrics.port: a Secret with the keys username and password, with which Prometheus logs in.
+  loginSecretName: ""
 
 nodeSelector: {}
 tolerations: []

@@ -69,6 +69,44 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
 {{- if $set }}{{ $set.spec.replicas }}{{ else }}0{{ end -}}
 {{- end -}}
 
+{{/*
+The HTTP listeners that are on, as a map from the name of the port to its number. The sections may be missing: helm upgrade
+--reuse-values keeps the values of an earlier chart.
+*/}}
+{{- define "barnabas.httpPorts" -}}
+{{- range $name, $section := dict "console" .Values.console "http" .Values.http "metrics-login" .Values.metrics }}
+{{- with ($section).port }}
+{{ $name }}: {{ int . }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The volumes with files that settings name, and their mounts. Brokers and jobs have the same ones. */}}
+{{- define "barnabas.volumes" -}}
+{{- with .Values.tls.secretName }}
+- name: tls
+  secret:
+    secretName: {{ . }}
+{{- end }}
+{{- range $i, $file := .Values.files }}
+- name: files-{{ $i }}
+  {{- omit $file "mountPath" | toYaml | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "barnabas.volumeMounts" -}}
+{{- if .Values.tls.secretName }}
+- name: tls
+  mountPath: /etc/barnabas/tls
+  readOnly: true
+{{- end }}
+{{- range $i, $file := .Values.files }}
+- name: files-{{ $i }}
+  mountPath: {{ required "each entry of files needs a mountPath" $file.mountPath | quote }}
+  readOnly: true
+{{- end }}
+{{- end -}}
+
 {{/* The environment of a broker, and of the commands that connect as one. */}}
 {{- define "barnabas.environment" -}}
 - name: POD_NAME
@@ -104,6 +142,7 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
   "inter.broker.listener.name" "CLIENTS"
   "log.dirs" "/var/lib/barnabas/data"
   "barnabas.admin.listener" ":9644"
+  "barnabas.admin.probes.only" (not (.Values.metrics).anonymous)
   "default.replication.factor" $factor
   "offsets.topic.replication.factor" $factor
   "transaction.state.log.replication.factor" $factor
@@ -123,7 +162,18 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
   "ssl.truststore.location" "/etc/barnabas/tls/ca.crt"
   "ssl.client.auth" "requested") }}
 {{- end }}
-{{- range $key, $value := mergeOverwrite $settings .Values.config }}
+{{- $keys := dict "console" "barnabas.console.listener" "http" "barnabas.http.listeners" "metrics-login" "barnabas.metrics.listener" }}
+{{- range $name, $port := include "barnabas.httpPorts" . | fromYaml }}
+{{- $settings = set $settings (get $keys $name) (printf "%s://:%d" (ternary "HTTP" "HTTPS" (empty $.Values.tls.secretName)) (int $port)) }}
+{{- end }}
+{{- $settings = mergeOverwrite $settings .Values.config }}
+{{- range $key, $reference := .Values.secretConfig }}
+{{- $settings = unset $settings $key }}
+- name: {{ include "barnabas.variable" $key }}
+  valueFrom:
+    secretKeyRef: {{- toYaml $reference | nindent 6 }}
+{{- end }}
+{{- range $key, $value := $settings }}
 - name: {{ include "barnabas.variable" $key }}
   value: {{ include "barnabas.value" $value | replace "$$" "$$$$" | quote }} {{- /* Kubernetes halves them */}}
 {{- end }}

@@ -20,9 +20,21 @@ spec:
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- with omit (include "barnabas.httpPorts" . | fromYaml) "metrics-login" }}
     - ports:
-        - port: metrics
-      {{- with .Values.networkPolicy.monitoring }}
+        {{- range $name, $_ := . }}
+        - port: {{ $name }}
+        {{- end }}
+      {{- with $.Values.networkPolicy.web | default $.Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- end }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports:
+        - port: metrics
+        {{- if ($.Values.metrics).port }}
+        - port: metrics-login
+        {{- end }}
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
 {{- end }}

@@ -46,17 +46,11 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             {{- include "barnabas.securityContext" . | nindent 12 }}
-          {{- if .Values.tls.secretName }}
-          volumeMounts:
-            - name: tls
-              mountPath: /etc/barnabas/tls
-              readOnly: true
+          {{- with include "barnabas.volumeMounts" . | trim }}
+          volumeMounts: {{- . | nindent 12 }}
           {{- end }}
-      {{- if .Values.tls.secretName }}
-      volumes:
-        - name: tls
-          secret:
-            secretName: {{ .Values.tls.secretName }}
+      {{- with include "barnabas.volumes" . | trim }}
+      volumes: {{- . | nindent 8 }}
       {{- end }}
 {{- end }}
 {{- end }}

@@ -10,6 +10,14 @@ spec:
     - name: clients
       port: {{ .Values.listener.port }}
       targetPort: clients
+  {{- with omit (include "barnabas.httpPorts" . | fromYaml) "metrics-login" }}
+    {{- range $name, $port := . }}
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
+    {{- end }}
+  sessionAffinity: ClientIP # a session of the console and a consumer of the REST API exist on one broker
+  {{- end }}
 ---
 # Gives each broker a name, also before it is ready: the metadata quorum needs that.
 apiVersion: v1

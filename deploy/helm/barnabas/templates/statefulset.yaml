@@ -38,6 +38,10 @@ spec:
               containerPort: 9093
             - name: metrics
               containerPort: 9644
+            {{- range $name, $port := include "barnabas.httpPorts" . | fromYaml }}
+            - name: {{ $name }}
+              containerPort: {{ $port }}
+            {{- end }}
           startupProbe: # recovery after a crash may take long; the process answers meanwhile
             httpGet:
               path: /livez
@@ -59,16 +63,11 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/barnabas
-            {{- if .Values.tls.secretName }}
-            - name: tls
-              mountPath: /etc/barnabas/tls
-              readOnly: true
+            {{- with include "barnabas.volumeMounts" . | trim }}
+            {{- . | nindent 12 }}
             {{- end }}
-      {{- if .Values.tls.secretName }}
-      volumes:
-        - name: tls
-          secret:
-            secretName: {{ .Values.tls.secretName }}
+      {{- with include "barnabas.volumes" . | trim }}
+      volumes: {{- . | nindent 8 }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}

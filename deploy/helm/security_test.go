@@ -1,0 +1,105 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v4/pkg/chart/common"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+)
+
+func renderYAML(t *testing.T, text string) (string, error) {
+	t.Helper()
+	values, err := common.ReadValues([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return render("barnabas", values)
+}
+
+// openPorts returns the ports that the network policy opens to all pods.
+func openPorts(objects map[string]any) (ports []string) {
+	for _, rule := range objects["NetworkPolicy"].(*networkingv1.NetworkPolicy).Spec.Ingress {
+		for _, p := range rule.Ports {
+			if len(rule.From) == 0 {
+				ports = append(ports, p.Port.String())
+			}
+		}
+	}
+	return ports
+}
+
+func TestMetricsAreClosedByDefault(t *testing.T) {
+	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: null}"} { // the latter as of an earlier chart
+		manifests, err := renderYAML(t, values)
+		if err != nil {
+			t.Fatal(err)
+		}
+		objects := decode(t, manifests)
+		env := environment(t, objects["StatefulSet"].(*appsv1.StatefulSet), new(corev1.Secret), 0)
+		if ports := openPorts(objects); !slices.Equal(ports, []string{"clients"}) || !slices.Contains(env, "KAFKA_BARNABAS_ADMIN_PROBES_ONLY=true") {
+			t.Errorf("open ports %v, environment %v", ports, env)
+		}
+	}
+	for values, missing := range map[string]string{
+		"podMonitor: {enabled: true}":                                                           "metrics.port",
+		"{podMonitor: {enabled: true}, metrics: {anonymous: true}}":                             "networkPolicy.monitoring",
+		"{podMonitor: {enabled: true}, metrics: {port: 9646}, networkPolicy: {enabled: false}}": "loginSecretName",
+	} {
+		if _, err := renderYAML(t, values); err == nil || !strings.Contains(err.Error(), missing) {
+			t.Errorf("%s: %v", values, err)
+		}
+	}
+}
+
+// The values are those of the secure cluster in the documentation, with all HTTP listeners.
+func TestChartRunsWithStrictProfile(t *testing.T) {
+	page, err := os.ReadFile("../../docs/kubernetes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	documented := regexp.MustCompile(`(?s)cat > secure.yaml <<END\n(.*?)END\n`).FindSubmatch(page)
+	manifests, err := renderYAML(t, string(documented[1])+`
+console: {port: 9645}
+http: {port: 8081}
+metrics: {port: 9646}
+podMonitor: {enabled: true, loginSecretName: prometheus}
+networkPolicy: {monitoring: [{podSelector: {matchLabels: {app: prometheus}}}]}
+files: [{mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}]
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects := decode(t, manifests)
+	set := objects["StatefulSet"].(*appsv1.StatefulSet)
+	pod := set.Spec.Template.Spec
+	if mount, volume := pod.Containers[0].VolumeMounts[2], pod.Volumes[1]; mount.MountPath != "/etc/barnabas/kerberos" || mount.Name != volume.Name || volume.Secret.SecretName != "keytab" {
+		t.Errorf("mount %v of volume %v", mount, volume)
+	}
+	if ports := openPorts(objects); !slices.Equal(ports, []string{"clients", "console", "http"}) || len(pod.Containers[0].Ports) != 6 {
+		t.Errorf("open ports %v of %v", ports, pod.Containers[0].Ports)
+	}
+
+	secret := objects["Secret"].(*corev1.Secret)
+	secret.Data["users"] = []byte("SCRAM-SHA-512=[name=admin,password=secret]")
+	secret.Data["login"] = []byte(`org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="secret";`)
+	env := environment(t, set, secret, 0)
+	for _, want := range []string{"KAFKA_SECURITY_PROFILE=strict", "KAFKA_BARNABAS_CONSOLE_LISTENER=HTTPS://:9645", fmt.Sprintf("KAFKA_BARNABAS_SCRAM_USERS=%s", secret.Data["users"])} {
+		if !slices.Contains(env, want) {
+			t.Errorf("%s is not in %v", want, env)
+		}
+	}
+	// The files of a pod are not here, so doctor has findings about them. It examines them only if the settings are accepted.
+	doctor := exec.Command("go", "run", "-trimpath", "./cmd/barnabas", "doctor", "--env", "--offline")
+	doctor.Dir, doctor.Env = "../..", slices.Concat(os.Environ(), env, []string{"CGO_ENABLED=0"})
+	if out, _ := doctor.CombinedOutput(); strings.Contains(string(out), "security.profile=strict:") || !strings.Contains(string(out), "tls-combined.pem") {
+		t.Errorf("doctor says:\n%s", out)
+	}
+}
