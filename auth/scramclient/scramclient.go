@@ -3,7 +3,7 @@
 //
 // The protocol is implemented by github.com/xdg-go/scram. This package adds limits on the work that a server can ask for,
 // since the library has only a minimum for the number of iterations. Delegation tokens need an extension in the first
-// message, which xdg-go/scram 1.4.0 cannot send, so they log in with the mechanism of franz-go, under the same limits.
+// message, which xdg-go/scram cannot send, so they log in with the mechanism of franz-go, under the same limits.
 package scramclient
 
 import (
