@@ -15,7 +15,7 @@ run: build ## a broker on port 9092 with data in the default directory
 
 .NOTPARALLEL: # tests measure, and tools come before what uses them
 
-tools: ## installs every program, header and module that tests use (tests/tools): from Debian's or Ubuntu's packages, as root or by sudo
+tools: ## installs every program, header and module that tests use (internal/testkit/tools): from Debian's or Ubuntu's packages, as root or by sudo
 	@$(GO) run ./tests/tools/install
 
 cluster: build ## three brokers on this machine, until interrupted; it says how to use them
@@ -32,10 +32,10 @@ vet:
 	$(GO) vet ./...
 
 vet-others: ## checks that the program and brokertest compile for macOS and Windows too
-	$(GO) run ./tests/othersystems
+	$(GO) run ./tests/tools/othersystems
 
 portable: ## brokertest with what is written for other systems than Linux, on Linux
-	$(GO) test -tags portable -count=1 ./broker/brokertest
+	$(GO) test -tags portable -count=1 ./brokertest
 
 lint: ## staticcheck, at the version that go.mod's tool line names
 	$(GO) tool staticcheck ./...

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 func testOptions(c *clock) *GateOptions {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 // bearerTable is a BearerValidator with a fixed table of tokens.

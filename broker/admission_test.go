@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -88,10 +88,10 @@ func TestRequestsBetweenNodesAreToldFromThoseOfClients(t *testing.T) {
 		{"alice", protocol.KeyWriteTxnMarkers, true},
 		{"alice", protocol.KeyProduce, false},
 		{"alice", -1, false},
-		{"alice", server.MaxAPIKey, false},
+		{"alice", network.MaxAPIKey, false},
 		{"bob", protocol.KeyFetch, false},
 	} {
-		session := &server.Session{Principal: auth.User(tt.user), Host: netip.MustParseAddr("127.0.0.1")}
+		session := &network.Session{Principal: auth.User(tt.user), Host: netip.MustParseAddr("127.0.0.1")}
 		if got := b.Broker().IsBetweenNodes(session, tt.key); got != tt.want {
 			t.Errorf("%s, key %d: %v", tt.user, tt.key, got)
 		}

@@ -4,16 +4,16 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/cluster"
-	"github.com/barnabas-broker/barnabas/broker/console/recorder"
+	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,9 +30,9 @@ type handlers struct {
 	groupAPIs    *group.Handlers
 	transactions *txn.Handlers
 	shares       *share.Handlers
-	admin        *cluster.Handlers
+	admin        *admin.Handlers
 	telemetry    *telemetry.Manager
-	recorder     *recorder.Recorder
+	recorder     *stats.Recorder
 	table        []api
 	apis         *apiIndex // the rows of the field table, indexed by API key
 
@@ -42,13 +42,13 @@ type handlers struct {
 // api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics, docs/protocol-support.md and the tests
 // that cover every API all read the table.
 type api struct {
-	server.API
+	network.API
 
 	// needs lists every right (an ACL operation on a resource type) that the handler may check. A check for any other right
 	// is denied, so an incomplete list cannot go unnoticed.
 	needs []request.Right
-	// handle starts to process the request and must ensure that it is answered, now or later; see server.Request.
-	handle func(*handlers, *server.Request)
+	// handle starts to process the request and must ensure that it is answered, now or later; see network.Request.
+	handle func(*handlers, *network.Request)
 }
 
 func right(op acl.Operation, resource acl.ResourceType) request.Right {
@@ -89,84 +89,84 @@ func apiTable() []api {
 		describeToken   = right(acl.Describe, acl.DelegationTokenResource)
 	)
 	rows := []api{
-		{API: server.API{Key: protocol.KeyProduce, OwnDecoder: true}, handle: func(_ *handlers, r *server.Request) { clientOf(r).produces.HandleProduce(r) }, needs: needs(writeTopic, writeTxn)},
-		{API: server.API{Key: protocol.KeyFetch, OwnDecoder: true}, handle: func(h *handlers, r *server.Request) { h.fetches.HandleFetch(r) }, needs: needs(readTopic, clusterAction)},
-		{API: server.API{Key: protocol.KeyListOffsets}, handle: func(h *handlers, r *server.Request) { h.fetches.HandleListOffsets(r) }, needs: needs(clusterAction, describeTopic)},
-		{API: server.API{Key: protocol.KeyMetadata}, handle: func(h *handlers, r *server.Request) { h.admin.HandleMetadata(r) }, needs: needs(describeTopic, createTopic, createCluster, describeCluster)},
-		{API: server.API{Key: protocol.KeyOffsetCommit}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleOffsetCommit(r) }, needs: needs(readGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyOffsetFetch}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleOffsetFetch(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyFindCoordinator}, handle: (*handlers).handleFindCoordinator, needs: needs(describeGroup, describeTxn, clusterAction)},
-		{API: server.API{Key: protocol.KeyJoinGroup}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleJoinGroup(r) }, needs: needs(readGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyHeartbeat}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleHeartbeat(r) }, needs: needs(readGroup)},
-		{API: server.API{Key: protocol.KeyLeaveGroup}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleLeaveGroup(r) }, needs: needs(readGroup)},
-		{API: server.API{Key: protocol.KeySyncGroup}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleSyncGroup(r) }, needs: needs(readGroup)},
-		{API: server.API{Key: protocol.KeyDescribeGroups}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleDescribeGroups(r) }, needs: needs(describeGroup)},
-		{API: server.API{Key: protocol.KeyListGroups}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleListGroups(r) }, needs: needs(describeCluster, describeGroup)},
-		{API: server.API{Key: protocol.KeySASLHandshake, OwnDecoder: true}, handle: (*handlers).handleSASLHandshake},
-		{API: server.API{Key: protocol.KeyAPIVersions, OwnDecoder: true}, handle: (*handlers).handleAPIVersions},
-		{API: server.API{Key: protocol.KeyCreateTopics}, handle: func(h *handlers, r *server.Request) { h.admin.HandleCreateTopics(r) }, needs: needs(createCluster, createTopic, topicConfigs)},
-		{API: server.API{Key: protocol.KeyDeleteTopics}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDeleteTopics(r) }, needs: needs(deleteCluster, describeTopic, deleteTopic)},
-		{API: server.API{Key: protocol.KeyDeleteRecords}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDeleteRecords(r) }, needs: needs(deleteTopic)},
-		{API: server.API{Key: protocol.KeyInitProducerID}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleInitProducerID(r) }, needs: needs(writeTxn, idempotentWrite, writeTopic)},
-		{API: server.API{Key: protocol.KeyOffsetForLeaderEpoch}, handle: func(h *handlers, r *server.Request) { h.fetches.HandleOffsetForLeaderEpoch(r) }, needs: needs(clusterAction, describeTopic)},
-		{API: server.API{Key: protocol.KeyAddPartitionsToTxn}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleAddPartitionsToTxn(r) }, needs: needs(writeTxn, writeTopic, clusterAction)},
-		{API: server.API{Key: protocol.KeyAddOffsetsToTxn}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleAddOffsetsToTxn(r) }, needs: needs(writeTxn, readGroup)},
-		{API: server.API{Key: protocol.KeyEndTxn}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleEndTxn(r) }, needs: needs(writeTxn)},
-		{API: server.API{Key: protocol.KeyWriteTxnMarkers}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleWriteTxnMarkers(r) }, needs: needs(alterCluster, clusterAction)},
-		{API: server.API{Key: protocol.KeyTxnOffsetCommit}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleTxnOffsetCommit(r) }, needs: needs(writeTxn, readGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyDescribeACLs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeACLs(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeyCreateACLs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleCreateACLs(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(topicConfigs, clusterConfigs, groupConfigs)},
-		{API: server.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
-		{API: server.API{Key: protocol.KeyAlterReplicaLogDirs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleAlterReplicaLogDirs(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDescribeLogDirs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeLogDirs(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeySASLAuthenticate, OwnDecoder: true}, handle: (*handlers).handleSASLAuthenticate},
-		{API: server.API{Key: protocol.KeyCreatePartitions}, handle: func(h *handlers, r *server.Request) { h.admin.HandleCreatePartitions(r) }, needs: needs(alterTopic)},
-		{API: server.API{Key: protocol.KeyCreateDelegationToken}, handle: func(h *handlers, r *server.Request) { h.admin.HandleCreateDelegationToken(r) }, needs: needs(createTokens)},
-		{API: server.API{Key: protocol.KeyRenewDelegationToken}, handle: func(h *handlers, r *server.Request) { h.admin.HandleRenewDelegationToken(r) }},
-		{API: server.API{Key: protocol.KeyExpireDelegationToken}, handle: func(h *handlers, r *server.Request) { h.admin.HandleExpireDelegationToken(r) }},
-		{API: server.API{Key: protocol.KeyDescribeDelegationToken}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeDelegationToken(r) }, needs: needs(describeToken, describeTokens)},
-		{API: server.API{Key: protocol.KeyDeleteGroups}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleDeleteGroups(r) }, needs: needs(deleteGroup)},
-		{API: server.API{Key: protocol.KeyElectLeaders}, handle: func(h *handlers, r *server.Request) { h.admin.HandleElectLeaders(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyIncrementalAlterConfigs}, handle: func(h *handlers, r *server.Request) { h.admin.HandleIncrementalAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
-		{API: server.API{Key: protocol.KeyAlterPartitionReassignments}, handle: func(h *handlers, r *server.Request) { h.admin.HandleAlterPartitionReassignments(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyListPartitionReassignments}, handle: func(h *handlers, r *server.Request) { h.admin.HandleListPartitionReassignments(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeyOffsetDelete}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleOffsetDelete(r) }, needs: needs(deleteGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyDescribeClientQuotas}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeClientQuotas(r) }, needs: needs(clusterConfigs)},
-		{API: server.API{Key: protocol.KeyAlterClientQuotas}, handle: func(h *handlers, r *server.Request) { h.admin.HandleAlterClientQuotas(r) }, needs: needs(alterClusterCfg)},
-		{API: server.API{Key: protocol.KeyDescribeUserSCRAMCredentials}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeUserSCRAMCredentials(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeyAlterUserSCRAMCredentials}, handle: func(h *handlers, r *server.Request) { h.admin.HandleAlterUserSCRAMCredentials(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDescribeQuorum}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeQuorum(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeyUpdateFeatures}, handle: func(h *handlers, r *server.Request) { h.admin.HandleUpdateFeatures(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDescribeCluster}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeCluster(r) }, needs: needs(describeCluster)},
-		{API: server.API{Key: protocol.KeyDescribeProducers}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeProducers(r) }, needs: needs(readTopic)},
-		{API: server.API{Key: protocol.KeyUnregisterBroker}, handle: func(h *handlers, r *server.Request) { h.admin.HandleUnregisterBroker(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyDescribeTransactions}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleDescribeTransactions(r) }, needs: needs(describeTxn, describeTopic)},
-		{API: server.API{Key: protocol.KeyListTransactions}, handle: func(h *handlers, r *server.Request) { h.transactions.HandleListTransactions(r) }, needs: needs(describeTxn)},
-		{API: server.API{Key: protocol.KeyConsumerGroupHeartbeat}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleConsumerGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyConsumerGroupDescribe}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleConsumerGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyGetTelemetrySubscriptions}, handle: (*handlers).handleGetTelemetrySubscriptions},
-		{API: server.API{Key: protocol.KeyPushTelemetry}, handle: (*handlers).handlePushTelemetry},
-		{API: server.API{Key: protocol.KeyListConfigResources}, handle: func(h *handlers, r *server.Request) { h.admin.HandleListConfigResources(r) }, needs: needs(clusterConfigs)},
-		{API: server.API{Key: protocol.KeyDescribeTopicPartitions}, handle: func(h *handlers, r *server.Request) { h.admin.HandleDescribeTopicPartitions(r) }, needs: needs(describeTopic)},
-		{API: server.API{Key: protocol.KeyShareGroupHeartbeat}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleShareGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyShareGroupDescribe}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleShareGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyShareFetch}, handle: func(h *handlers, r *server.Request) { h.shares.HandleShareFetch(r) }, needs: needs(readGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyShareAcknowledge}, handle: func(h *handlers, r *server.Request) { h.shares.HandleShareAcknowledge(r) }, needs: needs(readGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyRemoveRaftVoter}, handle: func(h *handlers, r *server.Request) { h.admin.HandleRemoveRaftVoter(r) }, needs: needs(alterCluster)},
-		{API: server.API{Key: protocol.KeyInitializeShareGroupState}, handle: func(h *handlers, r *server.Request) { h.shares.HandleInitializeShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: server.API{Key: protocol.KeyReadShareGroupState}, handle: func(h *handlers, r *server.Request) { h.shares.HandleReadShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: server.API{Key: protocol.KeyWriteShareGroupState}, handle: func(h *handlers, r *server.Request) { h.shares.HandleWriteShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: server.API{Key: protocol.KeyDeleteShareGroupState}, handle: func(h *handlers, r *server.Request) { h.shares.HandleDeleteShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: server.API{Key: protocol.KeyReadShareGroupStateSummary}, handle: func(h *handlers, r *server.Request) { h.shares.HandleReadShareGroupStateSummary(r) }, needs: needs(clusterAction)},
-		{API: server.API{Key: protocol.KeyStreamsGroupHeartbeat}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleStreamsGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic, createCluster, createTopic)},
-		{API: server.API{Key: protocol.KeyStreamsGroupDescribe}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleStreamsGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyDescribeShareGroupOffsets}, handle: func(h *handlers, r *server.Request) { h.shares.HandleDescribeShareGroupOffsets(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: server.API{Key: protocol.KeyAlterShareGroupOffsets}, handle: func(h *handlers, r *server.Request) { h.shares.HandleAlterShareGroupOffsets(r) }, needs: needs(readGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *server.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(deleteGroup, readTopic)},
-		{API: server.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *server.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(readGroup)},
-		{API: server.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *server.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyProduce, OwnDecoder: true}, handle: func(_ *handlers, r *network.Request) { clientOf(r).produces.HandleProduce(r) }, needs: needs(writeTopic, writeTxn)},
+		{API: network.API{Key: protocol.KeyFetch, OwnDecoder: true}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleFetch(r) }, needs: needs(readTopic, clusterAction)},
+		{API: network.API{Key: protocol.KeyListOffsets}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleListOffsets(r) }, needs: needs(clusterAction, describeTopic)},
+		{API: network.API{Key: protocol.KeyMetadata}, handle: func(h *handlers, r *network.Request) { h.admin.HandleMetadata(r) }, needs: needs(describeTopic, createTopic, createCluster, describeCluster)},
+		{API: network.API{Key: protocol.KeyOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetCommit(r) }, needs: needs(readGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyOffsetFetch}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetFetch(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyFindCoordinator}, handle: (*handlers).handleFindCoordinator, needs: needs(describeGroup, describeTxn, clusterAction)},
+		{API: network.API{Key: protocol.KeyJoinGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleJoinGroup(r) }, needs: needs(readGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleHeartbeat(r) }, needs: needs(readGroup)},
+		{API: network.API{Key: protocol.KeyLeaveGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleLeaveGroup(r) }, needs: needs(readGroup)},
+		{API: network.API{Key: protocol.KeySyncGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleSyncGroup(r) }, needs: needs(readGroup)},
+		{API: network.API{Key: protocol.KeyDescribeGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDescribeGroups(r) }, needs: needs(describeGroup)},
+		{API: network.API{Key: protocol.KeyListGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleListGroups(r) }, needs: needs(describeCluster, describeGroup)},
+		{API: network.API{Key: protocol.KeySASLHandshake, OwnDecoder: true}, handle: (*handlers).handleSASLHandshake},
+		{API: network.API{Key: protocol.KeyAPIVersions, OwnDecoder: true}, handle: (*handlers).handleAPIVersions},
+		{API: network.API{Key: protocol.KeyCreateTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateTopics(r) }, needs: needs(createCluster, createTopic, topicConfigs)},
+		{API: network.API{Key: protocol.KeyDeleteTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteTopics(r) }, needs: needs(deleteCluster, describeTopic, deleteTopic)},
+		{API: network.API{Key: protocol.KeyDeleteRecords}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteRecords(r) }, needs: needs(deleteTopic)},
+		{API: network.API{Key: protocol.KeyInitProducerID}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleInitProducerID(r) }, needs: needs(writeTxn, idempotentWrite, writeTopic)},
+		{API: network.API{Key: protocol.KeyOffsetForLeaderEpoch}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleOffsetForLeaderEpoch(r) }, needs: needs(clusterAction, describeTopic)},
+		{API: network.API{Key: protocol.KeyAddPartitionsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddPartitionsToTxn(r) }, needs: needs(writeTxn, writeTopic, clusterAction)},
+		{API: network.API{Key: protocol.KeyAddOffsetsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddOffsetsToTxn(r) }, needs: needs(writeTxn, readGroup)},
+		{API: network.API{Key: protocol.KeyEndTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleEndTxn(r) }, needs: needs(writeTxn)},
+		{API: network.API{Key: protocol.KeyWriteTxnMarkers}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleWriteTxnMarkers(r) }, needs: needs(alterCluster, clusterAction)},
+		{API: network.API{Key: protocol.KeyTxnOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleTxnOffsetCommit(r) }, needs: needs(writeTxn, readGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyDescribeACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeACLs(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyCreateACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateACLs(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(topicConfigs, clusterConfigs, groupConfigs)},
+		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
+		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterReplicaLogDirs(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeLogDirs(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeySASLAuthenticate, OwnDecoder: true}, handle: (*handlers).handleSASLAuthenticate},
+		{API: network.API{Key: protocol.KeyCreatePartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreatePartitions(r) }, needs: needs(alterTopic)},
+		{API: network.API{Key: protocol.KeyCreateDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateDelegationToken(r) }, needs: needs(createTokens)},
+		{API: network.API{Key: protocol.KeyRenewDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleRenewDelegationToken(r) }},
+		{API: network.API{Key: protocol.KeyExpireDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleExpireDelegationToken(r) }},
+		{API: network.API{Key: protocol.KeyDescribeDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeDelegationToken(r) }, needs: needs(describeToken, describeTokens)},
+		{API: network.API{Key: protocol.KeyDeleteGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDeleteGroups(r) }, needs: needs(deleteGroup)},
+		{API: network.API{Key: protocol.KeyElectLeaders}, handle: func(h *handlers, r *network.Request) { h.admin.HandleElectLeaders(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyIncrementalAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleIncrementalAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
+		{API: network.API{Key: protocol.KeyAlterPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterPartitionReassignments(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyListPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListPartitionReassignments(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyOffsetDelete}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetDelete(r) }, needs: needs(deleteGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyDescribeClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeClientQuotas(r) }, needs: needs(clusterConfigs)},
+		{API: network.API{Key: protocol.KeyAlterClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterClientQuotas(r) }, needs: needs(alterClusterCfg)},
+		{API: network.API{Key: protocol.KeyDescribeUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeUserSCRAMCredentials(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyAlterUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterUserSCRAMCredentials(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeQuorum}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeQuorum(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyUpdateFeatures}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUpdateFeatures(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeCluster}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeCluster(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyDescribeProducers}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeProducers(r) }, needs: needs(readTopic)},
+		{API: network.API{Key: protocol.KeyUnregisterBroker}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterBroker(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleDescribeTransactions(r) }, needs: needs(describeTxn, describeTopic)},
+		{API: network.API{Key: protocol.KeyListTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleListTransactions(r) }, needs: needs(describeTxn)},
+		{API: network.API{Key: protocol.KeyConsumerGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyConsumerGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyGetTelemetrySubscriptions}, handle: (*handlers).handleGetTelemetrySubscriptions},
+		{API: network.API{Key: protocol.KeyPushTelemetry}, handle: (*handlers).handlePushTelemetry},
+		{API: network.API{Key: protocol.KeyListConfigResources}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListConfigResources(r) }, needs: needs(clusterConfigs)},
+		{API: network.API{Key: protocol.KeyDescribeTopicPartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeTopicPartitions(r) }, needs: needs(describeTopic)},
+		{API: network.API{Key: protocol.KeyShareGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyShareGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyShareFetch}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareFetch(r) }, needs: needs(readGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyShareAcknowledge}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareAcknowledge(r) }, needs: needs(readGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyRemoveRaftVoter}, handle: func(h *handlers, r *network.Request) { h.admin.HandleRemoveRaftVoter(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyInitializeShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleInitializeShareGroupState(r) }, needs: needs(clusterAction)},
+		{API: network.API{Key: protocol.KeyReadShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupState(r) }, needs: needs(clusterAction)},
+		{API: network.API{Key: protocol.KeyWriteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleWriteShareGroupState(r) }, needs: needs(clusterAction)},
+		{API: network.API{Key: protocol.KeyDeleteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupState(r) }, needs: needs(clusterAction)},
+		{API: network.API{Key: protocol.KeyReadShareGroupStateSummary}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupStateSummary(r) }, needs: needs(clusterAction)},
+		{API: network.API{Key: protocol.KeyStreamsGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic, createCluster, createTopic)},
+		{API: network.API{Key: protocol.KeyStreamsGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyDescribeShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDescribeShareGroupOffsets(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyAlterShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleAlterShareGroupOffsets(r) }, needs: needs(readGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(deleteGroup, readTopic)},
+		{API: network.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(readGroup)},
+		{API: network.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(alterCluster)},
 	}
 	for i := range rows {
 		row := &rows[i]
@@ -180,7 +180,7 @@ func apiTable() []api {
 }
 
 // apiIndex finds the row of an API by key.
-type apiIndex [server.MaxAPIKey]*api
+type apiIndex [network.MaxAPIKey]*api
 
 func newAPIIndex(rows []api) *apiIndex {
 	var index apiIndex
@@ -191,17 +191,17 @@ func newAPIIndex(rows []api) *apiIndex {
 }
 
 func (x *apiIndex) lookup(key int16) *api {
-	if key < 0 || key >= server.MaxAPIKey {
+	if key < 0 || key >= network.MaxAPIKey {
 		return nil
 	}
 	return x[key]
 }
 
 // interceptAll replaces every handler in the table with the function intercept, which is passed the original handler.
-func (h *handlers) interceptAll(intercept func(r *server.Request, handle func(*server.Request))) {
+func (h *handlers) interceptAll(intercept func(r *network.Request, handle func(*network.Request))) {
 	for i := range h.table {
 		handle := h.table[i].handle
-		bound := func(r *server.Request) { handle(h, r) } // allocated once here, rather than for each request
-		h.table[i].handle = func(_ *handlers, r *server.Request) { intercept(r, bound) }
+		bound := func(r *network.Request) { handle(h, r) } // allocated once here, rather than for each request
+		h.table[i].handle = func(_ *handlers, r *network.Request) { intercept(r, bound) }
 	}
 }

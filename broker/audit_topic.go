@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,7 +61,7 @@ type auditTopic struct {
 	ensure   func(ctx context.Context, topic string) error // creates the topic if it does not exist
 	creating atomic.Bool                                   // a retry is calling ensure; the other retries do not wait for it
 	topic    string
-	sender   *peers.Sender[auditLine]
+	sender   *brokerclient.Sender[auditLine]
 	waiting  atomic.Int64 // bytes of the lines that are on their way to other brokers
 }
 
@@ -80,9 +80,9 @@ const (
 	auditMaxWaiting = 8 << 20 // bytes of waiting lines; further lines are dropped
 )
 
-func newAuditTopic(c *request.Context, topic string, p *peers.Peers, ensure func(context.Context, string) error) *auditTopic {
+func newAuditTopic(c *request.Context, topic string, p *brokerclient.Peers, ensure func(context.Context, string) error) *auditTopic {
 	s := &auditTopic{Context: c, topic: topic, ensure: ensure}
-	s.sender = peers.NewSender(p, peers.SenderOptions[auditLine]{Request: s.request, Answer: s.answered,
+	s.sender = brokerclient.NewSender(p, brokerclient.SenderOptions[auditLine]{Request: s.request, Answer: s.answered,
 		Together: func(taken []auditLine, next *auditLine) bool {
 			return taken[0].partition == next.partition && !taken[0].isAlone && !next.isAlone
 		}})

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/audit"
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/cluster"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +23,7 @@ func TestClientWithoutRightsCannotFillTheAuditLog(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
 	w, most := dial(t, b), map[string]int{}
 	for key := range refusals {
-		if !cluster.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers || kmsg.RequestForKey(key) == nil {
+		if !admin.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers || kmsg.RequestForKey(key) == nil {
 			continue
 		}
 		empty, began := kmsg.RequestForKey(key), time.Now()

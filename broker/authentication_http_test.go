@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 func TestAccessTokenIsALoginByHTTP(t *testing.T) {

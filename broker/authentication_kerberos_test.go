@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 const krb5Conf = `[libdefaults]
@@ -95,7 +95,7 @@ func TestAKerberosTicketIsAPrincipal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.Open(t.Context(), server.Options{Config: c})
+	s, err := node.Open(t.Context(), node.Options{Config: c})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,11 +21,11 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/tools"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -426,7 +426,7 @@ func startError(t *testing.T, options []string) error {
 	if err != nil {
 		return err
 	}
-	s, err := server.Open(t.Context(), server.Options{Config: c})
+	s, err := node.Open(t.Context(), node.Options{Config: c})
 	if err == nil {
 		s.Close(context.Background())
 	}

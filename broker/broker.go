@@ -13,26 +13,26 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/clock"
-	"github.com/barnabas-broker/barnabas/broker/cluster"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/admin"
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/incident"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/loggers"
-	"github.com/barnabas-broker/barnabas/broker/node"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/lifecycle"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -58,7 +58,7 @@ type Options struct {
 	OnServing         func(*Broker)        // called before the first client is let in
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
-	Intercept func(r *server.Request, handle func(*server.Request))
+	Intercept func(r *network.Request, handle func(*network.Request))
 	// Clock is for tests that advance time. Logs must use the same clock.
 	Clock *clock.Clock
 	// Ports is for tests that start a broker again on the ports that the system chose before. It has the ports of listeners
@@ -79,19 +79,19 @@ type Broker struct {
 	cancel     context.CancelFunc // cancels b.Done, the context of the broker's background work
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
-	peers      *peers.Peers
-	offsets    *peers.OffsetSearcher
+	peers      *brokerclient.Peers
+	offsets    *brokerclient.OffsetSearcher
 	lagEnds    leaderEnds
 	groups     *group.Coordinator
 	listeners  []*listener
 	http       httpListeners
 	security   *security.Manager
-	node       *node.Node
+	node       *lifecycle.Node
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	processor  processorMeter
 	drift      *drift.Monitor
-	incidents  *incident.Watch
+	incidents  *health.Watch
 
 	comparing sync.WaitGroup // counts the goroutine that runs drift
 
@@ -157,15 +157,15 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	b.live.Store(opts.Config)
 	b.Done, b.cancel = context.WithCancel(context.Background())
-	network := opts.Config.Broker().Network
-	b.Sockets = server.New(server.Options{
+	limits := opts.Config.Broker().Network
+	b.Sockets = network.New(network.Options{
 		Handler: connections{b.handlers}, Settings: serverSettings(opts.Config), Logger: b.Logger, Repeats: &b.Refusals,
 		IsBetweenNodes:  b.Context.IsBetweenNodes,
 		ReservedFiles:   opts.Logs.MaxOpenSegments() + otherFiles + httpFiles(opts.Config.Broker()),
-		MaxRequestBytes: int(network.SocketRequestMaxBytes), RequestMemoryBytes: network.QueuedMaxRequestBytes,
+		MaxRequestBytes: int(limits.SocketRequestMaxBytes), RequestMemoryBytes: limits.QueuedMaxRequestBytes,
 		RateWindow: opts.Config.Broker().Quota.WindowSize, RateWindows: opts.Config.Broker().Quota.WindowCount,
 	})
-	b.fetches = fetch.New(b.Context, fetch.Options{SessionSlots: network.MaxIncrementalFetchSessions, SessionMemory: b.Sockets.Memory.Limit(), Sending: node.SendingThrottle(b.Context)})
+	b.fetches = fetch.New(b.Context, fetch.Options{SessionSlots: limits.MaxIncrementalFetchSessions, SessionMemory: b.Sockets.Memory.Limit(), Sending: lifecycle.SendingThrottle(b.Context)})
 	b.produces = produce.New(b.Context, produce.Options{Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
 		b.transactions.Verify(w, partitions, done)
 	}, MayBeReplaced: func() bool { return b.directed != nil && b.directed.MayBeReplaced() },
@@ -182,9 +182,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.ByProof = b.secret != nil
 	b.security = security.New(security.Options{NodeID: opts.NodeID, Config: opts.Config, Store: opts.Store, Logger: b.Logger,
 		Clock: opts.Clock, ScramPepper: opts.ScramPepper, APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max})
-	b.node = node.New(b.Context, node.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Features: SupportedFeatures(),
+	b.node = lifecycle.New(b.Context, lifecycle.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Features: SupportedFeatures(),
 		Endpoints: b.endpoints, Ready: b.Ready})
-	b.admin = cluster.New(b.Context, cluster.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
+	b.admin = admin.New(b.Context, admin.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
 		Tokens: b.security.Tokens(), MoveReplica: b.node.MoveReplica, WaitLoaded: b.waitForCoordinator, Reports: b.reports})
 	b.drift = b.newDriftMonitor()
 	defer func() {
@@ -203,13 +203,13 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		}
 		b.listeners = append(b.listeners, bound)
 	}
-	b.peers = peers.New(b.Context, b.secret)
+	b.peers = brokerclient.New(b.Context, b.secret)
 	if opts.Clustered {
 		if err := b.peers.Configure(opts.Config); err != nil {
 			return nil, err
 		}
 	}
-	b.offsets = peers.NewOffsetSearcher(b.peers)
+	b.offsets = brokerclient.NewOffsetSearcher(b.peers)
 	if err := b.listenHTTP(ctx); err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 			return b.peers.Connect(ctx, id)
 		}, ReplicaLagMax: follow.LagTimeMax, FetchMaxBytes: follow.FetchResponseMaxBytes, FetchPartitionMaxBytes: follow.FetchMaxBytes,
 		FetchMinBytes: follow.FetchMinBytes, FetchMaxWait: follow.FetchWaitMax, FetchBackoff: follow.FetchBackoff,
-		Throttle: node.CopyingThrottle(b.Context), CatchUpGently: func() bool { return b.Config().Broker().Replication.CatchUpGently },
+		Throttle: lifecycle.CopyingThrottle(b.Context), CatchUpGently: func() bool { return b.Config().Broker().Replication.CatchUpGently },
 	})
 	if opts.ApacheControllers { // they refuse the registration until the session of the previous process has expired
 		err = b.Sockets.RefuseDuring(ctx, b.node.Register)
@@ -241,7 +241,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !opts.Clustered { // in a cluster, b.node.Unfence below does this
+	if !opts.Clustered { // in a cluster, b.lifecycle.Unfence below does this
 		b.node.AssignDirs(ctx)
 	}
 	// Replication and the coordinators subscribe to the metadata separately, and in this order, because a coordinator needs

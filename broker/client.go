@@ -6,36 +6,36 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// client is the state that the broker keeps for one connection. It is the connection's [server.ConnHandler].
+// client is the state that the broker keeps for one connection. It is the connection's [network.ConnHandler].
 type client struct {
 	request.Client
 	h    *handlers
-	conn *server.Conn
+	conn *network.Conn
 
 	produces produce.Connection // used only by the goroutine that reads the connection's requests
 }
 
 // clientOf returns the client that sent a request.
-func clientOf(r *server.Request) *client { return r.Conn.Handler().(*client) }
+func clientOf(r *network.Request) *client { return r.Conn.Handler().(*client) }
 
-// API implements [server.ConnHandler].
-func (c *client) API(key int16) *server.API {
+// API implements [network.ConnHandler].
+func (c *client) API(key int16) *network.API {
 	if a := c.h.apis.lookup(key); a != nil {
 		return &a.API
 	}
 	return nil
 }
 
-// Handle implements [server.ConnHandler]. It passes a request to its API's handler.
-func (c *client) Handle(r *server.Request) {
+// Handle implements [network.ConnHandler]. It passes a request to its API's handler.
+func (c *client) Handle(r *network.Request) {
 	if err := c.h.admin.AuditBegin(r); err != nil {
 		r.HangUp(err)
 		return
@@ -51,16 +51,16 @@ func (c *client) Handle(r *server.Request) {
 	}
 }
 
-// Flush implements [server.ConnHandler].
+// Flush implements [network.ConnHandler].
 func (c *client) Flush() { c.produces.Flush() }
 
-// BeforeReply implements [server.ConnHandler].
-func (c *client) BeforeReply(r *server.Request, resp kmsg.Response) {
+// BeforeReply implements [network.ConnHandler].
+func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 	request.SetThrottle(r, resp)
 	c.h.admin.AuditEnd(r, resp)
 }
 
-// Close implements [server.ConnHandler].
+// Close implements [network.ConnHandler].
 func (c *client) Close() {
 	c.h.telemetry.Forget(c.conn.ID())
 	c.h.shares.CloseConnection(c.conn.ID())
@@ -69,15 +69,15 @@ func (c *client) Close() {
 	}
 }
 
-// connections is the [server.Handler].
+// connections is the [network.Handler].
 type connections struct{ *handlers }
 
-// Connect implements [server.Handler].
-func (h connections) Connect(c *server.Conn) server.ConnHandler {
+// Connect implements [network.Handler].
+func (h connections) Connect(c *network.Conn) network.ConnHandler {
 	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}}, h: h.handlers, conn: c, produces: h.produces.Connect(c)}
 }
 
-// ConnectionDelay implements [server.Handler].
+// ConnectionDelay implements [network.Handler].
 func (h connections) ConnectionDelay(address netip.Addr) time.Duration {
 	if !h.Quotas.Limits().Any(quota.ConnectionCreation) {
 		return 0
@@ -85,8 +85,8 @@ func (h connections) ConnectionDelay(address netip.Addr) time.Duration {
 	return h.Quotas.RecordConnection(address, time.Now())
 }
 
-// Authenticated implements [server.Handler]. It records an authentication in the audit log.
-func (h connections) Authenticated(c *server.Conn, a *server.Authentication) error {
+// Authenticated implements [network.Handler]. It records an authentication in the audit log.
+func (h connections) Authenticated(c *network.Conn, a *network.Authentication) error {
 	if !h.Audit.Enabled() {
 		return nil
 	}

@@ -4,11 +4,11 @@ import (
 	"crypto/tls"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // nodeListener is a PLAINTEXT listener that also accepts TLS from the other nodes of the cluster, which authenticate with
@@ -18,13 +18,13 @@ type nodeListener struct {
 	secret *interbroker.Secret
 }
 
-// TLS implements server.Authenticator.
+// TLS implements network.Authenticator.
 func (l nodeListener) TLS() *tls.Config { return l.secret.Config() }
 
-// PlaintextAllowed implements server.Authenticator.
+// PlaintextAllowed implements network.Authenticator.
 func (l nodeListener) PlaintextAllowed() bool { return true }
 
-// CertificatePrincipal implements server.Authenticator. The TLS handshake has already checked that the other node has the
+// CertificatePrincipal implements network.Authenticator. The TLS handshake has already checked that the other node has the
 // secret.
 func (l nodeListener) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
 	return request.NodePrincipal, nil
@@ -46,7 +46,7 @@ func (b *Broker) readSecret() (err error) {
 }
 
 // authenticator returns how a listener authenticates its clients.
-func (b *Broker) authenticator(cfg config.Listener, l *security.Listener) server.Authenticator {
+func (b *Broker) authenticator(cfg config.Listener, l *security.Listener) network.Authenticator {
 	if b.secret != nil && cfg.InterBroker {
 		return nodeListener{l, b.secret}
 	}

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These tests cover answers in which this broker differed from Apache Kafka. tests/conformance found the differences.
+// These tests cover answers in which this broker differed from Apache Kafka. tests/compat/conformance found the differences.
 
 // newTopic creates a topic of one partition and returns its id.
 func newTopic(t *testing.T, b *brokertest.Broker, name string, configs ...metadata.ConfigEntry) [16]byte {
@@ -281,7 +281,7 @@ func TestRemoveRaftVoterRefusals(t *testing.T) {
 	}
 }
 
-// The fields of refusals besides the error code. tests/conformance -secured found them.
+// The fields of refusals besides the error code. tests/compat/conformance -secured found them.
 func TestRefusalsHaveApachesForm(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	newTopic(t, b, "hidden")

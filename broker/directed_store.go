@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -44,7 +44,7 @@ func directedTable() []api {
 	for _, key := range []int16{protocol.KeyLeaderAndISR, protocol.KeyStopReplica, protocol.KeyUpdateMetadata, protocol.KeyControlledShutdown,
 		protocol.KeyAlterPartition, protocol.KeyAllocateProducerIDs} {
 		s := schema.Lookup(key)
-		rows = append(rows, api{API: server.API{Key: key, Name: s.Name, Min: s.Min, Max: s.Max}, handle: (*handlers).handleBrokerRequest,
+		rows = append(rows, api{API: network.API{Key: key, Name: s.Name, Min: s.Min, Max: s.Max}, handle: (*handlers).handleBrokerRequest,
 			needs: needs(right(acl.ClusterAction, acl.ClusterResource))})
 	}
 	return rows
@@ -52,7 +52,7 @@ func directedTable() []api {
 
 // handleBrokerRequest, keys 4 to 7, 56 and 67: requests of the controller and of other brokers in clusters on ZooKeeper.
 // Needs ClusterAction on the cluster.
-func (h *handlers) handleBrokerRequest(r *server.Request) {
+func (h *handlers) handleBrokerRequest(r *network.Request) {
 	if !h.Authorize(r, acl.ClusterAction, acl.Cluster()) {
 		resp := r.Msg.ResponseKind()
 		setErrorCode(resp, protocol.ErrClusterAuthorizationFailed)

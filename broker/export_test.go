@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -54,7 +54,7 @@ func (b *Broker) PutSessionsForward() (advance func(time.Duration)) {
 }
 
 // Server returns what tests of the socket server use.
-func (b *Broker) Server() server.Testing { return b.Sockets.Testing() }
+func (b *Broker) Server() network.Testing { return b.Sockets.Testing() }
 
 // FetchSessions returns the number of fetch sessions.
 func (b *Broker) FetchSessions() int {
@@ -116,7 +116,7 @@ func (b *Broker) PanicInAuthentication() (over func()) {
 }
 
 // Unauthenticated returns what the clients take that have not authenticated yet.
-func (b *Broker) Unauthenticated() server.Unauthenticated { return b.Sockets.Unauthenticated() }
+func (b *Broker) Unauthenticated() network.Unauthenticated { return b.Sockets.Unauthenticated() }
 
 // Panics returns how many panics have ended a connection, and how much memory requests hold.
 func (b *Broker) Panics() (ended, held int64) {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -70,7 +70,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 		w.produceBatch("t", oneRecord(t, "k", strings.Repeat("v", valueSize)))
 	}
 	attach := func(user string) *wire {
-		conn, err := b.Broker().Sockets.Attach(server.Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
+		conn, err := b.Broker().Sockets.Attach(network.Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
 		if err != nil {
 			t.Fatal(err)
 		}

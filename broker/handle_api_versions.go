@@ -3,8 +3,8 @@ package broker
 import (
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -13,7 +13,7 @@ import (
 // unknown version of ApiVersions gets an answer in the format of v0 with the supported range, so that the client can retry.
 // If an authenticated client sends a cluster id or node id that differs from this broker's, the answer tells it to bootstrap
 // again. Needs no ACL.
-func (h *handlers) handleAPIVersions(r *server.Request) {
+func (h *handlers) handleAPIVersions(r *network.Request) {
 	var resp protocol.APIVersionsResponse
 	if !r.API.Serves(r.Version) {
 		resp.ErrorCode = protocol.ErrUnsupportedVersion
@@ -115,7 +115,7 @@ func SupportedFeatures() []metadata.FeatureRange {
 
 // handleSASLHandshake, key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package server
 // handles the others before they get here. As on Apache, the answer is ILLEGAL_SASL_STATE, and the connection stays open.
-func (h *handlers) handleSASLHandshake(r *server.Request) {
+func (h *handlers) handleSASLHandshake(r *network.Request) {
 	var req protocol.SASLHandshakeRequest
 	if err := req.Decode(r.Version, r.Body); err != nil {
 		r.HangUp(err)
@@ -127,7 +127,7 @@ func (h *handlers) handleSASLHandshake(r *server.Request) {
 }
 
 // handleSASLAuthenticate, key 36, v0-v2; see handleSASLHandshake.
-func (h *handlers) handleSASLAuthenticate(r *server.Request) {
+func (h *handlers) handleSASLAuthenticate(r *network.Request) {
 	var req protocol.SASLAuthenticateRequest
 	if err := req.Decode(r.Version, r.Body); err != nil {
 		r.HangUp(err)

@@ -7,12 +7,12 @@ import (
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/console"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/rest"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/internal/web/console"
+	"github.com/barnabas-broker/barnabas/internal/web/rest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -20,7 +20,7 @@ import (
 // envelopeAPI describes the Envelope API. It is not a row of [apiTable], because only other brokers use it: ApiVersions does
 // not list it, and a client that sends it is refused.
 var envelopeAPI = api{
-	API:    server.API{Key: protocol.KeyEnvelope, Name: "Envelope"},
+	API:    network.API{Key: protocol.KeyEnvelope, Name: "Envelope"},
 	handle: (*handlers).handleEnvelope,
 	needs:  needs(right(acl.ClusterAction, acl.ClusterResource)),
 }
@@ -33,7 +33,7 @@ var envelopeAPI = api{
 //
 // If the connection already acts on behalf of a client, an Envelope request that carries data is a query from the web
 // console (see answerConsole).
-func (h *handlers) handleEnvelope(r *server.Request) {
+func (h *handlers) handleEnvelope(r *network.Request) {
 	if question := r.Msg.(*kmsg.EnvelopeRequest).RequestData; len(question) > 0 && r.Session.IsRepresented() {
 		h.answerConsole(r, question)
 		return
@@ -49,12 +49,12 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
 		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
-			if err := (connections{h}).Authenticated(r.Conn, &server.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal}); err != nil {
+			if err := (connections{h}).Authenticated(r.Conn, &network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal}); err != nil {
 				r.HangUp(err)
 				return
 			}
 		}
-		if err := r.Conn.Represent(server.Represented{Principal: who.Principal, Address: who.Address, Listener: who.Listener, Endpoints: h.clientListener()}); err != nil {
+		if err := r.Conn.Represent(network.Represented{Principal: who.Principal, Address: who.Address, Listener: who.Listener, Endpoints: h.clientListener()}); err != nil {
 			r.HangUp(err)
 			return
 		}
@@ -64,14 +64,14 @@ func (h *handlers) handleEnvelope(r *server.Request) {
 
 // answerConsole answers a query from the web console. The data comes from this broker's [recorder.Recorder], and is limited
 // to what the client may see.
-func (h *handlers) answerConsole(r *server.Request, question []byte) {
+func (h *handlers) answerConsole(r *network.Request, question []byte) {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	answer, err := h.recorder.Answer(&request.Caller{Context: h.Context, Principal: r.Session.Principal, Host: r.Session.Host}, question)
 	resp.ResponseData, resp.ErrorCode = answer, request.ErrorCode(err)
 	r.Reply(resp)
 }
 
-func (h *handlers) isSuper(r *server.Request) bool {
+func (h *handlers) isSuper(r *network.Request) bool {
 	reason := h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.Alter, acl.Cluster()).Reason
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }
@@ -95,7 +95,7 @@ func (h *handlers) clientListener() string {
 // on these connections are authorized as that user.
 type represented struct {
 	*handlers
-	peers *peers.Peers
+	peers *brokerclient.Peers
 }
 
 // dial opens a connection on behalf of a caller, for use by a Kafka client. address is a broker's advertised address, or
@@ -114,7 +114,7 @@ func (c represented) dial(ctx context.Context, who *request.Caller, address stri
 	case -1:
 		return nil, fmt.Errorf("no broker is known at %s", address)
 	case c.NodeID:
-		return c.Sockets.Attach(server.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: listener})
+		return c.Sockets.Attach(network.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: listener})
 	}
 	return c.peers.DialFor(ctx, id, interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: "barnabas-rest"})
 }
@@ -124,7 +124,7 @@ func (c represented) connect(ctx context.Context, who *request.Caller, broker in
 	if broker != c.NodeID {
 		return c.peers.ConnectFor(ctx, broker, client)
 	}
-	nc, err := c.Sockets.Attach(server.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: c.clientListener()})
+	nc, err := c.Sockets.Attach(network.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: c.clientListener()})
 	if err != nil {
 		return nil, err
 	}

@@ -4,9 +4,9 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,7 +21,7 @@ const (
 
 // handleFindCoordinator, key 10, v0-v6 (KIP-98, KIP-699, KIP-932): the broker that coordinates a group or a transactional
 // id. Needs Describe on each. It creates the coordinator's topic if that does not exist.
-func (h *handlers) handleFindCoordinator(r *server.Request) {
+func (h *handlers) handleFindCoordinator(r *network.Request) {
 	req := r.Msg.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	kind := int8(coordinatorOfGroup)
@@ -45,7 +45,7 @@ func (h *handlers) handleFindCoordinator(r *server.Request) {
 	r.Reply(resp)
 }
 
-func (h *handlers) findCoordinator(r *server.Request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+func (h *handlers) findCoordinator(r *network.Request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
 	out := kmsg.NewFindCoordinatorResponseCoordinator()
 	out.Key, out.NodeID, out.Port = key, -1, -1
 	out.ErrorMessage = new(string)

@@ -3,8 +3,8 @@ package broker
 import (
 	"strconv"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
@@ -16,7 +16,7 @@ var telemetryCodecs = []int8{compress.Zstd, compress.LZ4, compress.Gzip, compres
 
 // telemetryClient returns the client attributes that telemetry subscriptions are matched against. Only the connection's
 // reading goroutine calls it.
-func telemetryClient(r *server.Request) telemetry.Client {
+func telemetryClient(r *network.Request) telemetry.Client {
 	c := request.ClientOf(r)
 	client := telemetry.Client{
 		Connection: r.Conn.ID(), ID: r.ClientID, SoftwareName: c.SoftwareName, SoftwareVersion: c.SoftwareVersion,
@@ -30,7 +30,7 @@ func telemetryClient(r *server.Request) telemetry.Client {
 
 // handleGetTelemetrySubscriptions, key 71, v0 (KIP-714): the metrics that the client should push, and how often. Needs no
 // ACL.
-func (h *handlers) handleGetTelemetrySubscriptions(r *server.Request) {
+func (h *handlers) handleGetTelemetrySubscriptions(r *network.Request) {
 	req := r.Msg.(*kmsg.GetTelemetrySubscriptionsRequest)
 	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
 	s, err := h.telemetry.Subscription(protocol.UUID(req.ClientInstanceID), telemetryClient(r))
@@ -49,7 +49,7 @@ func (h *handlers) handleGetTelemetrySubscriptions(r *server.Request) {
 }
 
 // handlePushTelemetry, key 72, v0 (KIP-714): receives a client's metrics. Needs no ACL.
-func (h *handlers) handlePushTelemetry(r *server.Request) {
+func (h *handlers) handlePushTelemetry(r *network.Request) {
 	req := r.Msg.(*kmsg.PushTelemetryRequest)
 	resp := kmsg.NewPtrPushTelemetryResponse()
 	err := h.telemetry.Push(telemetry.Push{

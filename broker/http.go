@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/admin"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/httpapi"
-	"github.com/barnabas-broker/barnabas/broker/registry"
-	"github.com/barnabas-broker/barnabas/broker/rest"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/web"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
+	"github.com/barnabas-broker/barnabas/internal/web/registry"
+	"github.com/barnabas-broker/barnabas/internal/web/rest"
 )
 
 // closeHTTPTimeout is how long a stopping broker waits for HTTP requests to finish.
@@ -23,7 +23,7 @@ const closeHTTPTimeout = 5 * time.Second
 
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
-	servers []*httpapi.Server
+	servers []*web.Server
 	// schemas is the store of the schema registry. It exists even without an HTTP listener, because topics that validate
 	// schemas need it. It reads nothing until it is first used.
 	schemas *registry.Store
@@ -39,7 +39,7 @@ func httpFiles(c *config.Broker) int {
 			n++
 		}
 	}
-	return n * httpapi.MaxFiles
+	return n * web.MaxFiles
 }
 
 // listenHTTP opens the HTTP listeners that are configured.
@@ -51,7 +51,7 @@ func (b *Broker) listenHTTP(ctx context.Context) error {
 		}
 	}
 	if l := b.opts.Config.Broker().Metrics; l != nil {
-		s, err := b.openHTTP(ctx, *l, forMonitoring(admin.Monitoring(b.opts.Version, b)), nil)
+		s, err := b.openHTTP(ctx, *l, forMonitoring(monitor.Monitoring(b.opts.Version, b)), nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
@@ -102,11 +102,11 @@ func forMonitoring(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
-			httpapi.Refuse(w, http.StatusMethodNotAllowed, "only GET and HEAD")
+			web.Refuse(w, http.StatusMethodNotAllowed, "only GET and HEAD")
 			return
 		}
-		if !httpapi.CallerOf(r).May(acl.Describe, acl.Cluster()) {
-			httpapi.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
+		if !web.CallerOf(r).May(acl.Describe, acl.Cluster()) {
+			web.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -114,19 +114,19 @@ func forMonitoring(pages http.Handler) http.Handler {
 	})
 }
 
-func (b *Broker) openHTTP(ctx context.Context, l config.Listener, h http.Handler, site *httpapi.Site) (*httpapi.Server, error) {
+func (b *Broker) openHTTP(ctx context.Context, l config.Listener, h http.Handler, site *web.Site) (*web.Server, error) {
 	authentication, err := b.security.Listen(ctx, l)
 	if err != nil {
 		return nil, err
 	}
 	l.Port = cmp.Or(l.Port, b.opts.Ports[l.Name])
 	passwords, tokens := b.security.HTTPLogins(l)
-	o := httpapi.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
+	o := web.Options{Context: b.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
 		Anonymous: b.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
 	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
 		return nil, errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
 	}
-	return httpapi.Listen(ctx, o)
+	return web.Listen(ctx, o)
 }
 
 // registry returns the API of the schema registry. It is called only while the listeners are opened.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/console"
-	"github.com/barnabas-broker/barnabas/broker/console/recorder"
-	"github.com/barnabas-broker/barnabas/broker/httpapi"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/stats"
+	"github.com/barnabas-broker/barnabas/internal/web"
+	"github.com/barnabas-broker/barnabas/internal/web/console"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -31,7 +31,7 @@ func (b *Broker) listenConsole(ctx context.Context, l config.Listener) error {
 }
 
 // provider returns the OpenID Connect provider of the console, or nil if none is set.
-func (b *Broker) provider(l config.Listener) (*httpapi.Provider, error) {
+func (b *Broker) provider(l config.Listener) (*web.Provider, error) {
 	settings := b.opts.Config.Broker().ConsoleOpenID
 	if settings.Issuer == "" {
 		return nil, nil
@@ -45,15 +45,15 @@ func (b *Broker) provider(l config.Listener) (*httpapi.Provider, error) {
 		return nil, err
 	}
 	secret, _ := b.opts.Config.Value("barnabas.console.oidc.client.secret")
-	return httpapi.NewProvider(settings, auth.NewSecret(secret), transport), nil
+	return web.NewProvider(settings, auth.NewSecret(secret), transport), nil
 }
 
-func (b *Broker) newRecorder() *recorder.Recorder {
-	return recorder.New(recorder.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
+func (b *Broker) newRecorder() *stats.Recorder {
+	return stats.New(stats.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
 		Logs: b.logs, Lags: b.lags, Listeners: b.listenerStates})
 }
 
-// lags implements [recorder.Options].Lags. It calls the function each for every committed offset, with the group's lag on
+// lags implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
 // that partition, or with -1 if the high watermark is unknown.
 func (b *Broker) lags(each func(group string, partition protocol.TopicPartition, lag int64)) {
 	offsets, ends := b.committedAndEnds()
@@ -68,11 +68,11 @@ func (b *Broker) lags(each func(group string, partition protocol.TopicPartition,
 }
 
 // listenerStates returns the connections and certificates of the listeners for Kafka's clients and for HTTP.
-func (b *Broker) listenerStates() (all []recorder.Listener) {
+func (b *Broker) listenerStates() (all []stats.Listener) {
 	add := func(name string, connections int, expiries []tlsconf.Expiry) {
-		l := recorder.Listener{Name: name, Connections: connections}
+		l := stats.Listener{Name: name, Connections: connections}
 		for _, e := range expiries {
-			l.Certificates = append(l.Certificates, recorder.Certificate{Role: e.Role, Subject: e.Subject, NotAfter: e.NotAfter})
+			l.Certificates = append(l.Certificates, stats.Certificate{Role: e.Role, Subject: e.Subject, NotAfter: e.NotAfter})
 		}
 		all = append(all, l)
 	}

@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/drift"
-	"github.com/barnabas-broker/barnabas/broker/incident"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Incidents returns the [incident.Watch] of this broker. The caller runs it, and must stop it before closing the broker.
-func (b *Broker) Incidents() *incident.Watch { return b.incidents }
+// Incidents returns the [health.Watch] of this broker. The caller runs it, and must stop it before closing the broker.
+func (b *Broker) Incidents() *health.Watch { return b.incidents }
 
 // refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
 const refreshPatience = 2 * time.Second
@@ -22,11 +22,11 @@ const refreshPatience = 2 * time.Second
 // reports returns the entries of DescribeConfigs that are not settings, if the request asks for them by name: the open
 // incidents, and for other nodes the settings that are otherwise hidden. The caller has checked DescribeConfigs on the
 // cluster.
-func (b *Broker) reports(r *server.Request, names []string) (entries []config.Entry) {
+func (b *Broker) reports(r *network.Request, names []string) (entries []config.Entry) {
 	if slices.Contains(names, drift.HiddenName) && b.IsBetweenNodes(r.Session, protocol.KeyEnvelope) { // has ClusterAction
 		entries = drift.Hidden(b.Config())
 	}
-	if !slices.Contains(names, incident.ListName) {
+	if !slices.Contains(names, health.ListName) {
 		return entries
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), refreshPatience)
@@ -41,26 +41,26 @@ func (b *Broker) reports(r *server.Request, names []string) (entries []config.En
 	return entries
 }
 
-func (b *Broker) newWatch() *incident.Watch {
-	return incident.New(incident.Sources{
+func (b *Broker) newWatch() *health.Watch {
+	return health.New(health.Sources{
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
 		OpenTransactions: b.transactions.OpenTransactions, FindHanging: b.transactions.FindHanging,
-		Certificates: func() (all []incident.Certificate) {
+		Certificates: func() (all []health.Certificate) {
 			for _, l := range b.listeners {
 				for _, e := range l.security.Expiries() {
 					if e.Role != "trusted" { // skip the trust store: it often contains old CA certificates that no client uses
-						all = append(all, incident.Certificate{Listener: l.name, Subject: e.Subject, NotAfter: e.NotAfter})
+						all = append(all, health.Certificate{Listener: l.name, Subject: e.Subject, NotAfter: e.NotAfter})
 					}
 				}
 			}
 			return all
 		},
-		Positions: func() (all []incident.Position) {
+		Positions: func() (all []health.Position) {
 			ends := map[protocol.TopicPartition]int64{}
 			for _, o := range b.groups.CommittedOffsets() {
 				if o.Subscribed {
-					all = append(all, incident.Position{Group: o.Group, Topic: o.Topic, Partition: o.Partition, Committed: o.Offset})
+					all = append(all, health.Position{Group: o.Group, Topic: o.Topic, Partition: o.Partition, Committed: o.Offset})
 					ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = -1
 				}
 			}

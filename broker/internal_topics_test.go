@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -50,7 +50,7 @@ func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	controller, err := server.Open(t.Context(), server.Options{Config: c})
+	controller, err := node.Open(t.Context(), node.Options{Config: c})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,14 +5,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/security"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // listener is one open listener with its advertised address.
 type listener struct {
-	*server.Listener
+	*network.Listener
 	name     string
 	cfg      config.Listener
 	security *security.Listener
@@ -29,7 +29,7 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	}
 	cfg.Port = cmp.Or(cfg.Port, b.opts.Ports[cfg.Name])
 	l := &listener{name: cfg.Name, cfg: cfg, security: authentication, advertisedHost: cfg.AdvertisedHost, advertisedPort: cfg.AdvertisedPort}
-	o := server.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
+	o := network.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
 	c := b.Config()
 	// Kafka's default of 100 KB would disable the kernel's automatic buffer size, and a request of 1 MB would then cost a
 	// wake-up per 100 KB. So the setting applies only if the operator has set it.
@@ -54,19 +54,19 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 }
 
 // serverSettings returns the settings of the socket server from a configuration.
-func serverSettings(c *config.Config) server.Settings {
+func serverSettings(c *config.Config) network.Settings {
 	n := &c.Broker().Network
-	s := server.Settings{
+	s := network.Settings{
 		MaxConnections: n.MaxConnections, MaxConnectionsPerIP: n.MaxConnectionsPerIP,
 		MaxConnectionsPerIPOverrides: n.MaxConnectionsPerIPOverrides, MaxConnectionCreationRate: n.MaxConnectionCreationRate,
 		ConnectionsMaxIdle: n.ConnectionsMaxIdle, FailedAuthDelay: n.ConnectionFailedAuthDelay,
-		Listeners: map[string]server.ListenerSettings{},
+		Listeners: map[string]network.ListenerSettings{},
 	}
 	if c.IsSet("socket.send.buffer.bytes") {
 		s.SendBufferBytes = n.SocketSendBufferBytes
 	}
 	for _, l := range c.Broker().Listeners {
-		s.Listeners[l.Name] = server.ListenerSettings{MaxConnections: l.MaxConnections, MaxConnectionCreationRate: l.MaxCreateRate}
+		s.Listeners[l.Name] = network.ListenerSettings{MaxConnections: l.MaxConnections, MaxConnectionCreationRate: l.MaxCreateRate}
 	}
 	return s
 }

@@ -21,15 +21,15 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/loggers"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // loggedBroker is a broker that logs everything.
 type loggedBroker struct {
-	*server.Server
+	*node.Server
 	address string
 	log     *lockedBuffer
 }
@@ -61,15 +61,15 @@ func startLogged(t *testing.T, options ...string) *loggedBroker {
 	b := &loggedBroker{log: new(lockedBuffer)}
 	registry := loggers.New(loggers.LevelTrace)
 	logger := registry.Logger(loggers.Root, slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: loggers.LevelTrace}))
-	for _, note := range server.Notes(c) {
+	for _, note := range node.Notes(c) {
 		logger.Info(note.String())
 	}
 	for _, w := range c.Weaknesses() {
 		logger.Warn(w.Text, "key", w.Key)
 	}
-	logger.Info(server.EffectiveConfig(c))
+	logger.Info(node.EffectiveConfig(c))
 	logger.Info(strings.Join(c.Print(true), "\n"))
-	if b.Server, err = server.Open(t.Context(), server.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
+	if b.Server, err = node.Open(t.Context(), node.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Close(context.Background()) })

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/exposition"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -90,7 +90,7 @@ func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
 // writeRequests writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
 // second time, split into FetchConsumer and FetchFollower.
 func (b *Broker) writeRequests(w *exposition.Writer) {
-	used := func(fn func(name string, a *server.APIMetrics)) {
+	used := func(fn func(name string, a *network.APIMetrics)) {
 		for i := range b.table {
 			if a := &b.Sockets.Metrics.APIs[b.table[i].Key]; a.Requests() > 0 {
 				fn(b.table[i].Name, a)
@@ -104,7 +104,7 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 		}
 	}
 	w.Counter("kafka_network_requestmetrics_requests_total", "Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
-	used(func(name string, a *server.APIMetrics) {
+	used(func(name string, a *network.APIMetrics) {
 		for version := range a.Versions {
 			n := a.Versions[version].Load()
 			if n == 0 {
@@ -118,18 +118,18 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 		}
 	})
 	w.Summary("kafka_network_requestmetrics_totaltimems", "Milliseconds from reading a request to writing its response to the socket, derived from the histogram of durations.")
-	used(func(name string, a *server.APIMetrics) {
+	used(func(name string, a *network.APIMetrics) {
 		w.Total(a.Finished(), float64(a.Nanos.Load())/1e6, "request", name)
 	})
 	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read but not yet answered, including delayed ones such as waiting fetches.")
-	used(func(name string, a *server.APIMetrics) { w.Int(a.InFlight(), "api", name) })
-	bounds := make([]float64, len(server.LatencyBuckets))
-	for i, bound := range server.LatencyBuckets {
+	used(func(name string, a *network.APIMetrics) { w.Int(a.InFlight(), "api", name) })
+	bounds := make([]float64, len(network.LatencyBuckets))
+	for i, bound := range network.LatencyBuckets {
 		bounds[i] = bound.Seconds()
 	}
-	counts := make([]int64, len(server.LatencyBuckets)+1)
+	counts := make([]int64, len(network.LatencyBuckets)+1)
 	w.Histogram("barnabas_broker_request_duration_seconds", "Time from reading a request to writing its response to the socket, including intended delays such as a fetch's wait.")
-	used(func(name string, a *server.APIMetrics) {
+	used(func(name string, a *network.APIMetrics) {
 		for i := range counts {
 			counts[i] = a.Buckets[i].Load()
 		}

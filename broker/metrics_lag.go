@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/exposition"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -92,7 +92,7 @@ func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 		left := len(partitions)
 		all.Add(1)
 		for _, tp := range partitions {
-			b.offsets.Search(peers.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
+			b.offsets.Search(brokerclient.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {

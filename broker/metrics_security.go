@@ -3,8 +3,8 @@ package broker
 import (
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/exposition"
 	"github.com/barnabas-broker/barnabas/broker/quota"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
 )
 
 // throttledMost limits how many clients the metric of throttled clients lists. Clients choose their own names, so the

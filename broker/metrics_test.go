@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/exposition"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )

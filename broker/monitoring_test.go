@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 // Other machines read metrics over TLS, with the password of a user that may describe the cluster.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/exposition"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/platform"
+	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
 // processorMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,7 +36,7 @@ func TestAResourceNamedAgainAndAgainDoesNotMakeAnAnswerLarge(t *testing.T) {
 		if last := resp.Resources[times-1]; protocol.ErrorCode(last.ErrorCode) != protocol.ErrInvalidRequest {
 			t.Errorf("%v: the last has %v", kind, protocol.ErrorCode(last.ErrorCode))
 		}
-		if size := len(resp.AppendTo(nil)); size > 2*server.MaxRepeated {
+		if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated {
 			t.Errorf("%v: an answer of %d bytes", kind, size)
 		}
 	}
@@ -74,7 +74,7 @@ func TestAPartitionNamedAgainAndAgainDoesNotTellItsProducersEachTime(t *testing.
 	if last := partitions[times-1]; protocol.ErrorCode(last.ErrorCode) != protocol.ErrInvalidRequest || len(last.ActiveProducers) != 0 {
 		t.Errorf("the last has %v", protocol.ErrorCode(last.ErrorCode))
 	}
-	if size := len(resp.AppendTo(nil)); size > 2*server.MaxRepeated+times*128 {
+	if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated+times*128 {
 		t.Errorf("an answer of %d bytes", size)
 	}
 }
@@ -146,7 +146,7 @@ func TestATransactionNamedAgainAndAgainDoesNotTellItsPartitionsEachTime(t *testi
 	if code := protocol.ErrorCode(states[times-1].ErrorCode); code != protocol.ErrInvalidRequest {
 		t.Errorf("the last has %v", code)
 	}
-	if size := len(resp.AppendTo(nil)); size > 2*server.MaxRepeated {
+	if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated {
 		t.Errorf("an answer of %d bytes", size)
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
-	"github.com/barnabas-broker/barnabas/tests/tools"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -22,7 +22,7 @@ func (h *handlers) requireFeatures() {
 			continue
 		}
 		handle := h.table[i].handle
-		h.table[i].handle = func(h *handlers, r *server.Request) {
+		h.table[i].handle = func(h *handlers, r *network.Request) {
 			if h.Image().Feature(feature) > 0 {
 				handle(h, r)
 				return

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 // A client that does not read its responses does not delay the authentication of other clients.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // The metrics that the panels of Strimzi's dashboard for Kafka show, but for those of the JVM and of

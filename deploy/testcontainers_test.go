@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // The Kafka modules of Testcontainers start the image's second tag with their own scripts. Podman

@@ -16,8 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 func compactConfig() *Config {

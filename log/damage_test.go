@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Found by tests/torture, which damages data directories by the thousand.
+// Found by tests/faults/torture, which damages data directories by the thousand.
 
 var otherPartition = protocol.TopicPartition{Topic: "healthy", Partition: 0}
 

@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/platform"
+	"github.com/barnabas-broker/barnabas/internal/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 func dataBatch(base, producerID int64, epoch int16, sequence, count int32, transactional bool, timestamp int64) *protocol.RecordBatch {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 func epochs(pairs ...int64) (entries []EpochEntry) {

@@ -83,7 +83,7 @@ type ConfigResult struct {
 	Err      error // nil, protocol.ErrorCode or *protocol.Error
 }
 
-// ConfigSchema describes the configuration keys, as far as the controller needs to know them. Package broker/config
+// ConfigSchema describes the configuration keys, as far as the controller needs to know them. Package internal/config
 // provides it. Implementations may be called by several goroutines at once.
 type ConfigSchema interface {
 	// IsList reports whether the key's value is a list, as ConfigAppend and ConfigSubtract require. It returns false for

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 func apply(tb testing.TB, base *Image, records ...Record) (*Image, *Delta) {

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Store keeps the cluster's metadata and carries out changes to it. The suite in tests/metadatatest checks the contract
+// Store keeps the cluster's metadata and carries out changes to it. The suite in internal/testkit/metadatatest checks the contract
 // described here.
 //
 // Images. Image never returns nil once the store is open, and never returns an older image: the Version of what it returns

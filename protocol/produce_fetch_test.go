@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 // sameProduce compares what we decoded with what kmsg did, field for field.

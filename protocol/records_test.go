@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 // testBatch builds a batch of count records of about size bytes each.

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 func TestAPIVersionsRequestDecode(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 // clientSettings are those of a topic with defaults and a Produce v9.

@@ -3,7 +3,7 @@
 #
 # A family is what reads one kind of foreign bytes. TIME, a number of minutes (default 10), is a family's own: its targets share it equally.
 # WORKERS (default: all cores) is how many inputs run at once. A panic fails a target, and so does an input that costs more than
-# tests/fuzzcost allows.
+# internal/testkit/fuzzcost allows.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 minutes=${1:-10}
@@ -13,16 +13,16 @@ families=(
 	"requests protocol/schema protocol:FuzzParseRequestHeader|FuzzProduceRequestDecode|FuzzFetchRequestDecode|FuzzUnauthenticatedDecode"
 	"records protocol:FuzzWalkRecords|FuzzDownConvert|FuzzValidate"
 	"compression protocol/compress"
-	"files log cmd/barnabas/recordjson"
+	"files log internal/recordjson"
 	"metadata metadata metadata/kraftimport metadata/raftstore"
 	"groups broker/group"
 	"sasl auth"
 	"kerberos auth/kerberos"
 	"bearer auth/bearer"
 	"tls auth/tlsconf auth/internal/javaregexp"
-	"configuration broker/config"
+	"configuration internal/config"
 	"telemetry broker"
-	"schemas broker/registry/avro broker/registry/jsonschema broker/registry/protobuf broker/registry/serde broker/registry/document"
+	"schemas internal/schema/avro internal/schema/jsonschema internal/schema/protobuf internal/schema/serde internal/schema/document"
 )
 
 # targets prints "directory target" for the packages given, each with an optional pattern of names.

@@ -14,29 +14,29 @@ BENCH_FLAGS ?=
 CRASH_FLAGS ?=
 
 conformance: ## every answer beside Apache Kafka's, field by field; writes docs/conformance.md
-	go run ./tests/conformance -generate 250 -docs docs/conformance.md $(CONFORMANCE_FLAGS)
+	go run ./tests/compat/conformance -generate 250 -docs docs/conformance.md $(CONFORMANCE_FLAGS)
 
 
 conformance-secured: ## every API as principals with and without ACLs, beside Apache Kafka's
-	go run ./tests/conformance -secured $(CONFORMANCE_FLAGS)
+	go run ./tests/compat/conformance -secured $(CONFORMANCE_FLAGS)
 
 conformance-cluster: ## the same between clusters of three brokers, ours and Apache Kafka 4.4.0's
-	go run ./tests/conformance -nodes 3 -peers apache-4.4.0 -generate 250 $(CONFORMANCE_FLAGS)
+	go run ./tests/compat/conformance -nodes 3 -peers apache-4.4.0 -generate 250 $(CONFORMANCE_FLAGS)
 
 conformance-kraft: ## the same with each broker under a controller of Apache Kafka 4.4.0
-	go run ./tests/conformance -kraft -peers apache-4.4.0 -generate 250 $(CONFORMANCE_FLAGS)
+	go run ./tests/compat/conformance -kraft -peers apache-4.4.0 -generate 250 $(CONFORMANCE_FLAGS)
 
 conformance-short: ## a sample of it, beside Apache Kafka 3.9.2 alone
-	go run ./tests/conformance -peers apache-3.9.2 -short -generate 8 $(CONFORMANCE_FLAGS)
+	go run ./tests/compat/conformance -peers apache-3.9.2 -short -generate 8 $(CONFORMANCE_FLAGS)
 
 interop: ## every peer, every codec, against Barnabas
-	go run ./tests/interop $(INTEROP_FLAGS)
+	go run ./tests/compat/interop $(INTEROP_FLAGS)
 
 interop-short: ## the peers of the CI sample
-	go run ./tests/interop -short -records 60 $(INTEROP_FLAGS)
+	go run ./tests/compat/interop -short -records 60 $(INTEROP_FLAGS)
 
 interop-apache: ## the same suite against Apache Kafka, to prove the suite
-	go run ./tests/interop -broker apache-3.9.2 $(INTEROP_FLAGS)
+	go run ./tests/compat/interop -broker apache-3.9.2 $(INTEROP_FLAGS)
 
 bench: ## Barnabas beside Apache Kafka and the floor, in one run
 	go run ./tests/bench -rounds 3 -fill 10 -apache-partitions 5000 $(BENCH_FLAGS)
@@ -72,56 +72,56 @@ crash-short: ## a sample of it
 	$(CRASH) -n 4 $(CRASH_FLAGS)
 
 kafkadisk: ## Apache Kafka's tools and broker over our data directories, and ours over Apache's
-	go run ./tests/kafkadisk $(KAFKADISK_FLAGS)
+	go run ./tests/compat/kafkadisk $(KAFKADISK_FLAGS)
 
 .PHONY: diskdiff torture torture-short torture-apache
 
 diskdiff: ## the same requests to Apache Kafka and to us, and what they leave on disk compared
-	go run ./tests/diskdiff $(DISKDIFF_FLAGS)
+	go run ./tests/compat/diskdiff $(DISKDIFF_FLAGS)
 
 torture-apache: ## damaged directories of Apache Kafka opened by it and by us
-	go run ./tests/torture -apache 60 $(TORTURE_FLAGS)
+	go run ./tests/faults/torture -apache 60 $(TORTURE_FLAGS)
 
 torture: ## 1,000 damaged data directories, and what becomes of them
-	go run ./tests/torture $(TORTURE_FLAGS)
+	go run ./tests/faults/torture $(TORTURE_FLAGS)
 
 torture-short: ## a sample of it
-	go run ./tests/torture -n 150 $(TORTURE_FLAGS)
+	go run ./tests/faults/torture -n 150 $(TORTURE_FLAGS)
 
 .PHONY: kraft-store
 
 kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
-	go test ./tests/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
+	go test ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
 
 .PHONY: console-pictures console-large
 
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
-	go test ./broker/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
+	go test ./internal/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
 
 console-pictures: ## the pictures in docs/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
-	go test ./broker/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
+	go test ./internal/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 .PHONY: suites suites-short kraft-suites
 
-suites: ## the test suites of other clients, and Apache Kafka's integration tests, against Barnabas; see tests/suites
-	go run ./tests/suites $(SUITES_FLAGS)
+suites: ## the test suites of other clients, and Apache Kafka's integration tests, against Barnabas; see tests/compat/suites
+	go run ./tests/compat/suites $(SUITES_FLAGS)
 
 suites-short: ## franz-go's, and some classes of Apache Kafka's
-	go run ./tests/suites -suites kgo,apache-kafka -short $(SUITES_FLAGS)
+	go run ./tests/compat/suites -suites kgo,apache-kafka -short $(SUITES_FLAGS)
 
 kraft-suites: ## franz-go's and librdkafka's under a controller of Apache Kafka: on three of its brokers, only to compare, then on two of them and a Barnabas
-	-go run ./tests/suites -suites kgo,librdkafka -broker apache-4.4.0,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
-	go run ./tests/suites -suites kgo,librdkafka -broker barnabas,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
+	-go run ./tests/compat/suites -suites kgo,librdkafka -broker apache-4.4.0,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
+	go run ./tests/compat/suites -suites kgo,librdkafka -broker barnabas,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
 
 ROBUSTNESS_FLAGS ?=
 
 robustness: ## clients that stall, flood and vanish by the thousand: memory, and a bystander's latencies
-	go run ./tests/robustness $(ROBUSTNESS_FLAGS)
+	go run ./tests/faults/robustness $(ROBUSTNESS_FLAGS)
 
 robustness-short: ## a tenth of them
-	go run ./tests/robustness -short $(ROBUSTNESS_FLAGS)
+	go run ./tests/faults/robustness -short $(ROBUSTNESS_FLAGS)
 
 .PHONY: security security-short security-rotation security-cost
 
@@ -151,7 +151,7 @@ FLOOD_FLAGS ?=
 UNAUTHENTICATED ?= 20000
 
 flood: ## thousands of unauthenticated connections: throughput of authenticated clients, memory
-	go run ./tests/flood $(FLOOD_FLAGS)
+	go run ./tests/security/flood $(FLOOD_FLAGS)
 
 unauthenticated: ## "no request before authentication" over UNAUTHENTICATED generated byte streams per listener, from a new seed
 	go test ./broker -run TestNoRequestIsServedBeforeAuthentication -timeout 60m -unauthenticated.count $(UNAUTHENTICATED) -unauthenticated.seed $$(date +%s)
@@ -240,7 +240,7 @@ kraft-controllers: ## three controllers of Apache Kafka 4.4.0, and of 3.9.2, rep
 	$(FAULTS) -move-controllers -apache apache-3.9.2 -dynamic-quorum $(CLUSTER_FLAGS)
 
 zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
-	go test -count=1 -v ./tests/zookeeper -run TopicsWithoutIDs -long
+	go test -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
 
 .PHONY: transactions exactly-once
 
@@ -258,20 +258,20 @@ exactly-once: ## Kafka Streams with exactly_once_v2 and groups that copy in tran
 SIMULATION_FLAGS ?=
 
 simulation: ## a few hundred simulated histories of a cluster with faults; SIMULATION_FLAGS="-seeds 10000" runs more
-	go test -count=1 -timeout 10h ./tests/simulation $(SIMULATION_FLAGS)
+	go test -count=1 -timeout 10h ./tests/faults/internal/simulation $(SIMULATION_FLAGS)
 
 .PHONY: planted-bugs newclient
 
 planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
-	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/simulation -planted .
+	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
 
 newclient: ## the Java clients of Apache Kafka 4.4.0: their warnings, a change of the cluster behind them, and what their connections cost
-	go run ./tests/newclient
+	go run ./tests/compat/newclient
 
 .PHONY: test-broker-clients
 
 test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; go test runs a sample
-	go test -count=1 -v ./tests/testbroker -run PackageWith -timeout 30m -all
+	go test -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
 
 .PHONY: memory
 
@@ -281,34 +281,34 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 .PHONY: machines kubernetes
 
 machines: ## docs/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
-	go run ./tests/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
+	go run ./tests/docs/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
 
 kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
-	go run ./tests/kubernetes -upgrade-from $(UPGRADE_FROM) $(KUBERNETES_FLAGS)
+	go run ./tests/docs/kubernetes -upgrade-from $(UPGRADE_FROM) $(KUBERNETES_FLAGS)
 
 .PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
 
 SCHEMAS := go test -count=1 -v -timeout 30m
-# A Python that can import Karapace; tests/schemas/install-karapace.sh makes one.
-KARAPACE ?= $(error KARAPACE is not set; see tests/schemas/install-karapace.sh)
+# A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
+KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapace.sh)
 
 schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
-	$(SCHEMAS) ./broker/registry/avro ./broker/registry/jsonschema ./broker/registry/protobuf -run TestCompatibilityIs
-	$(SCHEMAS) ./tests/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
+	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
+	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
 
 schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
-	$(SCHEMAS) ./tests/schemas -run Karapace -karapace "$(KARAPACE)"
+	$(SCHEMAS) ./tests/compat/schemas -run Karapace -karapace "$(KARAPACE)"
 
 schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
-	$(SCHEMAS) ./tests/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
+	$(SCHEMAS) ./tests/compat/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
 
 schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
-	$(SCHEMAS) ./tests/schemas -run TestSpeedOfLookUps -measure 1s
+	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
 
 schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
-	$(SCHEMAS) ./broker/registry -run TestCostOfHostileSchemas -timed
+	$(SCHEMAS) ./internal/web/registry -run TestCostOfHostileSchemas -timed
 
 .PHONY: works-with
 
 works-with: ## Kafka Connect, MirrorMaker 2, an exporter and a terminal interface; WORKS_WITH_FLAGS="-broker apache-4.4.0" tests the tests
-	go test -count=1 -v -timeout 30m ./tests/interop/workswith -peers $(WORKS_WITH_FLAGS)
+	go test -count=1 -v -timeout 30m ./tests/compat/interop/workswith -peers $(WORKS_WITH_FLAGS)

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/tests/peers"
-	"github.com/barnabas-broker/barnabas/tests/tools"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 

@@ -15,12 +15,12 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/metadatatest"
-	"github.com/barnabas-broker/barnabas/tests/peers"
-	"github.com/barnabas-broker/barnabas/tests/tools"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/tests/kerberostest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/kerberostest"
 )
 
 func TestClientLogsInWithKeyTableOrTicketCache(t *testing.T) {

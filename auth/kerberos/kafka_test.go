@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // kafkaLibs returns the folder of Apache Kafka's jars, or skips the test.

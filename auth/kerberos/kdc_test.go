@@ -26,8 +26,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/internal/authtest"
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
-	"github.com/barnabas-broker/barnabas/tests/kerberostest"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/kerberostest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 const service = "kafka/localhost"

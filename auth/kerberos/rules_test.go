@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 func TestParseName(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // attribute makes the encoding of one attribute of a name.

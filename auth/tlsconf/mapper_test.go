@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 const testDN = "CN=Kafka-1,OU=Dev,O=Acme\\, Inc,C=DE"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 func TestStoresOfTheDevCAAreReadByUsKeytoolAndOpenSSL(t *testing.T) {

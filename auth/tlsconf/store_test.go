@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 func read(t testing.TB, name string) []byte {

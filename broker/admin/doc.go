@@ -1,11 +1,4 @@
-// Package admin serves the administration port: /metrics, /livez, /readyz and
-// /debug/pprof, over HTTP.
-//
-// A [Server] only answers GET and HEAD, and changes nothing. It asks for no password, so it belongs on the loopback
-// interface or behind a proxy that authenticates clients. The port opens before the broker starts, so /livez answers even
-// while logs are being recovered. /readyz succeeds only while clients are served. After a start, it also fails until all
-// replicas on this broker have caught up.
-//
-// Requests whose Host header names another server are refused. Otherwise a web page in a browser on this machine could
-// read the port, through a host name that the page's author has made resolve to this machine.
+// Package admin serves the APIs that describe and change the cluster: its topics and partitions,
+// brokers and quorum, settings, ACLs, quotas, users, delegation tokens and data directories. It also
+// creates internal topics, and records what administrators do.
 package admin

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/places"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Sink stores lines. Any number of goroutines may call it.
@@ -46,9 +46,9 @@ type Log struct {
 
 	mu         sync.Mutex
 	allowances map[source]*allowance
-	places     places.Places[string] // limits how many per-address entries each principal has in allowances
-	looked     time.Time             // when allowances was last searched for entries to forget
-	summary    *time.Timer           // calls Summarize; nil while there are no omitted events to report
+	places     limit.Places[string] // limits how many per-address entries each principal has in allowances
+	looked     time.Time            // when allowances was last searched for entries to forget
+	summary    *time.Timer          // calls Summarize; nil while there are no omitted events to report
 }
 
 // mostLines is how many different refusals of one client are tracked; see Repeats.Most.
@@ -62,7 +62,7 @@ func New(opts Options) *Log {
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	return &Log{opts: opts, repeats: Repeats{Every: opts.Every, Most: mostLines}, failing: Repeats{Every: opts.Every, Most: 1},
-		allowances: map[source]*allowance{}, places: places.Places[string]{Most: mostLines}}
+		allowances: map[source]*allowance{}, places: limit.Places[string]{Most: mostLines}}
 }
 
 // Enabled reports whether there is a sink.

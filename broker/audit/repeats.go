@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/places"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Repeats rate-limits repeated log lines. It lets the same line pass at most once per the interval Every, and reports how
@@ -20,8 +20,8 @@ type Repeats struct {
 
 	mu     sync.Mutex
 	seen   map[line]*repeated
-	places places.Places[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
-	looked time.Time             // when seen was last searched for entries to forget
+	places limit.Places[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
+	looked time.Time            // when seen was last searched for entries to forget
 
 	seed  maphash.Seed
 	since time.Time // start of the current interval; the next field is reset when a new one starts

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // Difference is a setting in which one broker differs from the cluster.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -3,9 +3,9 @@ package fetch
 import (
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -151,7 +151,7 @@ func (f *fetch) encode() {
 	r.Encoded, f.gaps = encoded, gaps
 	for _, g := range gaps {
 		res := &f.results[f.owner[g.Partition]]
-		r.Attachments = append(r.Attachments, server.Attachment{At: g.Pos, Region: res.region, From: res.from, To: res.to})
+		r.Attachments = append(r.Attachments, network.Attachment{At: g.Pos, Region: res.region, From: res.from, To: res.to})
 		res.region = log.Region{}
 	}
 	if !parked {

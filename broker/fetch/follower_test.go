@@ -3,8 +3,8 @@ package fetch
 import (
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -19,7 +19,7 @@ func (noMetadata) Image() *metadata.Image { return nil }
 // leader must not conclude that the follower, which still fetches over another connection, has hung up.
 func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
 	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessions(1, 0)}
-	client, r := new(request.Client), &server.Request{Session: &server.Session{}, Version: 17}
+	client, r := new(request.Client), &network.Request{Session: &network.Session{}, Version: 17}
 	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, true, &replication.Feed{Broker: 2})
 	client.Follower.Store(2 + 1)
 

@@ -7,8 +7,8 @@ import (
 	"unsafe"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -25,7 +25,7 @@ import (
 // Invariant: only the call of fetch.look that sets fetch.ended sends the response.
 type fetch struct {
 	h    *Handlers
-	r    *server.Request
+	r    *network.Request
 	c    *request.Client       // the client that sent r
 	req  protocol.FetchRequest // valid while the handler runs
 	resp protocol.FetchResponse
@@ -51,7 +51,7 @@ type fetch struct {
 
 	mu      sync.Mutex // serializes calls of fetch.look
 	waiter  *replication.Waiter
-	expired server.Timer
+	expired network.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
 	large   bool        // the fetch has reserved memory; see fetch.admit
 	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer
@@ -97,7 +97,7 @@ var fetches = sync.Pool{New: func() any { return new(fetch) }}
 //   - v12 tells a reader where its log diverges from the leader's (KIP-595).
 //   - v13 names topics by id (KIP-516).
 //   - v16 names the new leader if this broker is not the leader (KIP-951).
-func (h *Handlers) HandleFetch(r *server.Request) {
+func (h *Handlers) HandleFetch(r *network.Request) {
 	f := fetches.Get().(*fetch)
 	f.h, f.c, f.r = h, request.ClientOf(r), r
 	if err := f.decode(); err != nil {
@@ -280,7 +280,7 @@ const fetchPartitionMemory = 64 + int(unsafe.Sizeof(fetchPartition{})+unsafe.Siz
 // needs no reservation.
 func (f *fetch) admit(partitions int) {
 	memory := int64(partitions*fetchPartitionMemory + len(f.r.Body))
-	if memory <= server.FreeMemory {
+	if memory <= network.FreeMemory {
 		return
 	}
 	f.r.AcquireMemory(memory)

@@ -2,8 +2,8 @@ package fetch
 
 import (
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,7 +31,7 @@ func leastTimestamp(version int16) int64 {
 // As on Apache 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request
 // names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets an answer, up to
 // a limit on the work.
-func (h *Handlers) HandleListOffsets(r *server.Request) {
+func (h *Handlers) HandleListOffsets(r *network.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	seen := map[protocol.TopicPartition]int{}
@@ -77,11 +77,11 @@ func (h *Handlers) HandleListOffsets(r *server.Request) {
 	r.Reply(resp)
 }
 
-// segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [server.Budget]
+// segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [network.Budget]
 // like bytes of the response, which limits the work that repeated partitions can cause.
 const segmentLookBytes = 256
 
-func (h *Handlers) listOffset(r *server.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
+func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
 	duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
 	// also enough to list the offsets.
@@ -118,7 +118,7 @@ func (h *Handlers) listOffset(r *server.Request, topic string, asked *kmsg.ListO
 	}
 	if r.Version == 0 {
 		if r.Refuses(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
-			return server.ErrRepeated
+			return network.ErrRepeated
 		}
 		r.Spend(l.SegmentCount() * segmentLookBytes)
 		out.OldStyleOffsets, err = l.SegmentOffsetsBefore(asked.Timestamp, int(asked.MaxNumOffsets), upTo)
@@ -145,7 +145,7 @@ func (h *Handlers) listOffset(r *server.Request, topic string, asked *kmsg.ListO
 // HandleOffsetForLeaderEpoch, key 23, v0-v4 (KIP-101, KIP-320): the end offset of a leader epoch. Followers and consumers
 // compare it with their own position to find where their log differs from the leader's. Needs ClusterAction, or Describe
 // on the topic.
-func (h *Handlers) HandleOffsetForLeaderEpoch(r *server.Request) {
+func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	for _, t := range req.Topics {
@@ -167,7 +167,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *server.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) epochEnd(r *server.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
+func (h *Handlers) epochEnd(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}

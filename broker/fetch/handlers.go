@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -23,7 +23,7 @@ type Handlers struct {
 
 	// Separate metrics for consumers' and followers' fetches. A follower is almost always waiting for new records, which
 	// would distort the wait times of consumers.
-	ByConsumers, ByFollowers server.APIMetrics
+	ByConsumers, ByFollowers network.APIMetrics
 
 	sending    replication.Throttle
 	sessions   *sessions

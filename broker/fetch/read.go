@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -299,8 +299,8 @@ func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error
 	if f.r.Version >= 2 {
 		magic = 1
 	}
-	stored := server.GetBuffer(int(res.region.Size()))
-	defer server.PutBuffer(stored)
+	stored := network.GetBuffer(int(res.region.Size()))
+	defer network.PutBuffer(stored)
 	batches, err := res.region.AppendTo(stored[:0])
 	if err != nil {
 		return err

@@ -7,8 +7,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 )
 
 // Any client can send a replica id. Only a client with ClusterAction may evict a consumer's session for it.
@@ -20,7 +20,7 @@ func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
 		consumer := h.sessions.create(partitions, auth.User("alice"), false, false, nil)
 		time.Sleep(sessionEvictionAge)
 		h.sessions.get(consumer.id, consumer.owner) // it is in use
-		f := &fetch{h: h, r: &server.Request{Session: &server.Session{}}, replica: true, partitions: partitions[:1]}
+		f := &fetch{h: h, r: &network.Request{Session: &network.Session{}}, replica: true, partitions: partitions[:1]}
 		f.createSession(false)
 		if kept, _ := h.sessions.get(consumer.id, consumer.owner); kept == nil || f.session != nil {
 			t.Error("a client without ClusterAction has evicted a larger session that is in use")

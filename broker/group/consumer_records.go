@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/broker/pattern"
+	"github.com/barnabas-broker/barnabas/internal/pattern"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

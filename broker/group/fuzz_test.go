@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 // addCaptured seeds a fuzz test with the keys and values of the captures.

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +22,7 @@ type visibleTopics struct {
 }
 
 // describableTopics returns the topics that the sender of a request may describe.
-func (h *Handlers) describableTopics(r *server.Request) visibleTopics {
+func (h *Handlers) describableTopics(r *network.Request) visibleTopics {
 	return visibleTopics{sync.OnceValue(h.Metadata.Image), h.Metadata.Image, func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
 }
 
@@ -64,7 +64,7 @@ func (v visibleTopics) Names() []string {
 
 // HandleConsumerGroupHeartbeat, key 68, v0-v1 (KIP-848). Needs Read on the group and Describe on each topic that is named. A
 // pattern matches only topics that the client may describe.
-func (h *Handlers) HandleConsumerGroupHeartbeat(r *server.Request) {
+func (h *Handlers) HandleConsumerGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupHeartbeatRequest)
 	refuse := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
@@ -86,7 +86,7 @@ func (h *Handlers) HandleConsumerGroupHeartbeat(r *server.Request) {
 
 // HandleConsumerGroupDescribe, key 69, v0-v1 (KIP-848). Needs Describe on each group and on the topics that
 // are assigned.
-func (h *Handlers) HandleConsumerGroupDescribe(r *server.Request) {
+func (h *Handlers) HandleConsumerGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupDescribeRequest)
 	image := h.Image()
 	nameOf := func(id protocol.UUID) string {
@@ -106,7 +106,7 @@ func (h *Handlers) HandleConsumerGroupDescribe(r *server.Request) {
 
 // hideConsumerTopics replaces a group's description with an error if the group reads a topic that the client may not
 // describe.
-func (h *Handlers) hideConsumerTopics(r *server.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
+func (h *Handlers) hideConsumerTopics(r *network.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
 			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {

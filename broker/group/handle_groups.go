@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ContextOf returns the client id and host of a request, in the form that the coordinator needs.
-func ContextOf(r *server.Request) RequestContext {
+func ContextOf(r *network.Request) RequestContext {
 	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String()}
 }
 
 // Lookup returns a function that finds topics for a group's request, authorized for op.
-func (h *Handlers) Lookup(r *server.Request, op acl.Operation) TopicLookup {
+func (h *Handlers) Lookup(r *network.Request, op acl.Operation) TopicLookup {
 	image := h.Image()
 	return func(name string, id protocol.UUID) Topic {
 		t := Topic{Name: name, ID: id}
@@ -44,7 +44,7 @@ func (h *Handlers) Lookup(r *server.Request, op acl.Operation) TopicLookup {
 }
 
 // Filter returns a function that authorizes op on groups.
-func (h *Handlers) Filter(r *server.Request, op acl.Operation) GroupFilter {
+func (h *Handlers) Filter(r *network.Request, op acl.Operation) GroupFilter {
 	return func(id string) protocol.ErrorCode {
 		if h.Authorize(r, op, acl.Group(id)) {
 			return protocol.None
@@ -53,13 +53,13 @@ func (h *Handlers) Filter(r *server.Request, op acl.Operation) GroupFilter {
 	}
 }
 
-func (h *Handlers) mayRead(r *server.Request, id string) bool {
+func (h *Handlers) mayRead(r *network.Request, id string) bool {
 	return h.Authorize(r, acl.Read, acl.Group(id))
 }
 
 // HandleJoinGroup, key 11, v0-v9 (KIP-394, KIP-345, KIP-559, KIP-800). Needs Read on the group. In a consumer group, the
 // patterns of other members are matched against the topics that this client may describe.
-func (h *Handlers) HandleJoinGroup(r *server.Request) {
+func (h *Handlers) HandleJoinGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.JoinGroupRequest)
 	if !h.mayRead(r, req.Group) {
 		resp := kmsg.NewPtrJoinGroupResponse()
@@ -76,7 +76,7 @@ func (h *Handlers) HandleJoinGroup(r *server.Request) {
 }
 
 // HandleSyncGroup, key 14, v0-v5 (KIP-345, KIP-559). Needs Read on the group.
-func (h *Handlers) HandleSyncGroup(r *server.Request) {
+func (h *Handlers) HandleSyncGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.SyncGroupRequest)
 	resp := kmsg.NewPtrSyncGroupResponse()
 	switch {
@@ -94,7 +94,7 @@ func (h *Handlers) HandleSyncGroup(r *server.Request) {
 }
 
 // HandleHeartbeat, key 12, v0-v4. Needs Read on the group.
-func (h *Handlers) HandleHeartbeat(r *server.Request) {
+func (h *Handlers) HandleHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.HeartbeatRequest)
 	if !h.mayRead(r, req.Group) {
 		resp := kmsg.NewPtrHeartbeatResponse()
@@ -106,7 +106,7 @@ func (h *Handlers) HandleHeartbeat(r *server.Request) {
 }
 
 // HandleLeaveGroup, key 13, v0-v5 (KIP-345, KIP-800). Needs Read on the group.
-func (h *Handlers) HandleLeaveGroup(r *server.Request) {
+func (h *Handlers) HandleLeaveGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.LeaveGroupRequest)
 	if !h.mayRead(r, req.Group) {
 		resp := kmsg.NewPtrLeaveGroupResponse()
@@ -119,7 +119,7 @@ func (h *Handlers) HandleLeaveGroup(r *server.Request) {
 
 // HandleOffsetCommit, key 8, v0-v10 (KIP-211, KIP-320, KIP-848). Needs Read on the group
 // and on each topic.
-func (h *Handlers) HandleOffsetCommit(r *server.Request) {
+func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetCommitRequest)
 	if !h.mayRead(r, req.Group) {
 		resp := kmsg.NewPtrOffsetCommitResponse()
@@ -158,7 +158,7 @@ func (h *Handlers) HandleOffsetCommit(r *server.Request) {
 // isLeftOut reports whether an answer about offsets omits a topic that the request names without partitions. Apache
 // Kafka omits such a topic if it exists. A topic that the client may not read is treated like one that does not
 // exist, so that the answer does not reveal it.
-func (h *Handlers) isLeftOut(r *server.Request, topic *metadata.Topic) bool {
+func (h *Handlers) isLeftOut(r *network.Request, topic *metadata.Topic) bool {
 	return topic != nil && h.Decide(r, acl.Read, acl.Topic(topic.Name)).Allowed
 }
 
@@ -184,7 +184,7 @@ func mergeCommitted(resp *kmsg.OffsetCommitResponse) {
 
 // HandleOffsetFetch, key 9, v0-v10 (KIP-447, KIP-709, KIP-848). Needs Describe on each
 // group and on each topic.
-func (h *Handlers) HandleOffsetFetch(r *server.Request) {
+func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetFetchRequest)
 	if store, ok := h.Metadata.(oldOffsets); ok && r.Version == 0 {
 		h.fetchOldOffsets(r, req, store)
@@ -216,7 +216,7 @@ func unknown(image *metadata.Image, id protocol.UUID) int {
 }
 
 // HandleOffsetDelete, key 47, v0 (KIP-496). Needs Delete on the group and Read on each topic.
-func (h *Handlers) HandleOffsetDelete(r *server.Request) {
+func (h *Handlers) HandleOffsetDelete(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetDeleteRequest)
 	if !h.Authorize(r, acl.Delete, acl.Group(req.Group)) {
 		resp := kmsg.NewPtrOffsetDeleteResponse()
@@ -274,7 +274,7 @@ func mergeDeleted(resp *kmsg.OffsetDeleteResponse) {
 }
 
 // HandleDescribeGroups, key 15, v0-v6 (KIP-430, KIP-345, KIP-1043). Needs Describe on each group.
-func (h *Handlers) HandleDescribeGroups(r *server.Request) {
+func (h *Handlers) HandleDescribeGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeGroupsRequest)
 	var operations func(string) int32
 	if req.IncludeAuthorizedOperations {
@@ -286,7 +286,7 @@ func (h *Handlers) HandleDescribeGroups(r *server.Request) {
 
 // HandleListGroups, key 16, v0-v5 (KIP-518, KIP-848). With Describe on the cluster it lists all groups, otherwise only those
 // on which the principal has Describe.
-func (h *Handlers) HandleListGroups(r *server.Request) {
+func (h *Handlers) HandleListGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.ListGroupsRequest)
 	filter := func(id string) protocol.ErrorCode {
 		if h.Decide(r, acl.Describe, acl.Group(id)).Allowed {
@@ -301,7 +301,7 @@ func (h *Handlers) HandleListGroups(r *server.Request) {
 }
 
 // HandleDeleteGroups, key 42, v0-v2 (KIP-229). Needs Delete on each group.
-func (h *Handlers) HandleDeleteGroups(r *server.Request) {
+func (h *Handlers) HandleDeleteGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteGroupsRequest)
 	h.groups.DeleteGroups(ContextOf(r), req, h.Filter(r, acl.Delete), func(resp *kmsg.DeleteGroupsResponse) { r.Reply(resp) })
 }

@@ -2,13 +2,13 @@ package group
 
 import (
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // HandleShareGroupHeartbeat, key 76, v1 (KIP-932). Needs Read on the group and Describe on each topic.
-func (h *Handlers) HandleShareGroupHeartbeat(r *server.Request) {
+func (h *Handlers) HandleShareGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareGroupHeartbeatRequest)
 	refuse := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
@@ -30,7 +30,7 @@ func (h *Handlers) HandleShareGroupHeartbeat(r *server.Request) {
 
 // HandleShareGroupDescribe, key 77, v1 (KIP-932). Needs Describe on each group and on the topics that
 // are assigned.
-func (h *Handlers) HandleShareGroupDescribe(r *server.Request) {
+func (h *Handlers) HandleShareGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareGroupDescribeRequest)
 	image := h.Image()
 	nameOf := func(id protocol.UUID) string {
@@ -49,7 +49,7 @@ func (h *Handlers) HandleShareGroupDescribe(r *server.Request) {
 }
 
 // hideShareTopics replaces a group's members with an error if the group reads a topic that the client may not describe.
-func (h *Handlers) hideShareTopics(r *server.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
+func (h *Handlers) hideShareTopics(r *network.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range m.Assignment.TopicPartitions {
 			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,7 +17,7 @@ import (
 
 // HandleStreamsGroupHeartbeat, key 88, v0-v1 (KIP-1071). Needs Read on the group and Describe on each topic of the topology.
 // It also creates the application's missing internal topics, if the principal may create them.
-func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
+func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupHeartbeatRequest)
 	refuse := func(code protocol.ErrorCode, message string) {
 		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
@@ -63,7 +63,7 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *server.Request) {
 }
 
 // makeInternalTopics creates the topics that a Streams application needs, and adds any failures to the response.
-func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
+func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
 	var faults []string
 	c, names := metadata.CreateTopics{}, []string{}
 	// The partitions charged to the client's quota, by topic, and how many of them have not been created.
@@ -121,7 +121,7 @@ func (h *Handlers) makeInternalTopics(r *server.Request, resp *kmsg.StreamsGroup
 }
 
 // HandleStreamsGroupDescribe, key 89, v0-v1 (KIP-1071). Needs Describe on each group and on each topic of its topology.
-func (h *Handlers) HandleStreamsGroupDescribe(r *server.Request) {
+func (h *Handlers) HandleStreamsGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupDescribeRequest)
 	operations := func(id string) int32 { return h.Operations(r, acl.Group(id)) }
 	h.groups.StreamsGroupDescribe(req, h.Filter(r, acl.Describe), operations, func(resp *kmsg.StreamsGroupDescribeResponse) {
@@ -134,7 +134,7 @@ func (h *Handlers) HandleStreamsGroupDescribe(r *server.Request) {
 
 // hideStreamsTopics replaces a group's description with an error if its topology has a topic that the client may not
 // describe.
-func (h *Handlers) hideStreamsTopics(r *server.Request, g *kmsg.StreamsGroupDescribeResponseGroup) {
+func (h *Handlers) hideStreamsTopics(r *network.Request, g *kmsg.StreamsGroupDescribeResponseGroup) {
 	if g.Topology == nil {
 		return
 	}
@@ -158,7 +158,7 @@ func (h *Handlers) hideStreamsTopics(r *server.Request, g *kmsg.StreamsGroupDesc
 
 // HandleStreamsGroupTopologyDescriptionUpdate, key 93, v0 (KIP-1071). Needs Read on the group. Clients send it if a
 // heartbeat's answer asks for it.
-func (h *Handlers) HandleStreamsGroupTopologyDescriptionUpdate(r *server.Request) {
+func (h *Handlers) HandleStreamsGroupTopologyDescriptionUpdate(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateResponse()
 	if !h.mayRead(r, req.Group) {

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -26,7 +26,7 @@ type oldOffsets interface {
 const oldOffsetsTimeout = 30 * time.Second
 
 // commitOldOffsets answers OffsetCommit v0 for a client that may read the group.
-func (h *Handlers) commitOldOffsets(r *server.Request, req *kmsg.OffsetCommitRequest, store oldOffsets) {
+func (h *Handlers) commitOldOffsets(r *network.Request, req *kmsg.OffsetCommitRequest, store oldOffsets) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	lookUp, metadataMaxChars := h.Lookup(r, acl.Read), h.Config().Broker().Group.OffsetMetadataMaxBytes
@@ -63,7 +63,7 @@ func (h *Handlers) commitOldOffsets(r *server.Request, req *kmsg.OffsetCommitReq
 }
 
 // fetchOldOffsets answers OffsetFetch v0.
-func (h *Handlers) fetchOldOffsets(r *server.Request, req *kmsg.OffsetFetchRequest, store oldOffsets) {
+func (h *Handlers) fetchOldOffsets(r *network.Request, req *kmsg.OffsetFetchRequest, store oldOffsets) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(req.Topics))
 	groupCode, lookUp := h.Filter(r, acl.Describe)(req.Group), h.Lookup(r, acl.Describe)

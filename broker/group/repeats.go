@@ -1,12 +1,12 @@
 package group
 
-import "github.com/barnabas-broker/barnabas/broker/server"
+import "github.com/barnabas-broker/barnabas/broker/network"
 
 // named tracks the groups and partitions that a request has mentioned so far. Like Apache Kafka, the broker answers repeated
 // entries, but only until the response is large. After that it rejects them with INVALID_REQUEST, because otherwise a small
 // request could produce a response of any size. The zero value is ready to use.
 type named struct {
-	server.Budget
+	network.Budget
 }
 
 type namedKey struct {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -30,7 +30,7 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 		wantCode(t, "commit", commitCode(t, committed), protocol.None)
 
 		const times = 2000 // some 8 MB
-		most := server.MaxRepeated + 20_000
+		most := network.MaxRepeated + 20_000
 		var partitions []int32
 		for range times {
 			partitions = append(partitions, 0)
@@ -80,7 +80,7 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 					t.Errorf("%s: group %d refused: %v", what, i, refused)
 				}
 			}
-			if size > most || size < server.MaxRepeated/2 {
+			if size > most || size < network.MaxRepeated/2 {
 				t.Errorf("%s: an answer of %d bytes", what, size)
 			}
 		}
@@ -93,7 +93,7 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 		s = &slot[kmsg.DescribeGroupsResponse]{t: t}
 		c.DescribeGroups(testContext, &kmsg.DescribeGroupsRequest{Groups: append(slices.Repeat([]string{"h"}, times), "g", "h")}, nil, nil, s.set)
 		resp := s.get()
-		if size := len(resp.AppendTo(nil)); size > most+times*20 || size < server.MaxRepeated/2 {
+		if size := len(resp.AppendTo(nil)); size > most+times*20 || size < network.MaxRepeated/2 {
 			t.Errorf("an answer of %d bytes", size)
 		}
 		for i, want := range map[int]protocol.ErrorCode{0: 0, 9: 0, times: 0, times - 1: protocol.ErrInvalidRequest, times + 1: protocol.ErrInvalidRequest} {

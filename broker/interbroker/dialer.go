@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // Dialer opens connections to one listener of the other nodes: the inter-broker listener or

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Controllers of Apache Kafka are asked in tests/kraft.
+// Controllers of Apache Kafka are asked in tests/compat/kraft.
 func TestOwnControllersAreFound(t *testing.T) {
 	gate := &auth.GateOptions{Mechanisms: []auth.Mechanism{anyPassword{auth.Identity{Principal: auth.User("broker")}}}, APIVersionsMax: 4, Now: time.Now}
 	for name, test := range map[string]struct {

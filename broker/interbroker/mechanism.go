@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
 	"github.com/barnabas-broker/barnabas/auth/scramclient"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // mechanism makes the client's side of the SASL mechanism by which nodes log in to each other. The credentials come from

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // minSecretLength is the length of the shortest secret that is accepted. Any client that connects sees a public key derived

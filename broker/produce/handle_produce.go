@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,7 +25,7 @@ import (
 type produce struct {
 	h    *Handlers
 	c    *Connection
-	r    *server.Request
+	r    *network.Request
 	req  protocol.ProduceRequest
 	resp protocol.ProduceResponse
 
@@ -36,7 +36,7 @@ type produce struct {
 	verified []verifiedPartition
 	passed   int          // number of entries in the slice above that verificationOf has moved past
 	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.wait has registered them all
-	expired  server.Timer
+	expired  network.Timer
 	mu       sync.Mutex // guards the fields resp and ended while acknowledgements arrive
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
@@ -61,7 +61,7 @@ var produces = sync.Pool{New: func() any { return new(produce) }}
 //   - v10 names the new leader if this broker is not the leader (KIP-951).
 //   - v12 adds partitions to the transaction by writing to them (KIP-890).
 //   - v13 names topics by id (KIP-516).
-func (c *Connection) HandleProduce(r *server.Request) {
+func (c *Connection) HandleProduce(r *network.Request) {
 	h, p := c.h, produces.Get().(*produce)
 	p.h, p.c, p.r = h, c, r
 	if err := p.req.Decode(r.Version, r.Body, h.Sockets.Memory.DecodeLimit()); err != nil {

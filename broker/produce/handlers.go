@@ -3,8 +3,8 @@ package produce
 import (
 	"context"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -39,10 +39,10 @@ func New(c *request.Context, opts Options) *Handlers {
 // Connection is the state that Produce keeps for one connection. Only the goroutine that reads the connection uses it.
 type Connection struct {
 	h      *Handlers
-	conn   *server.Conn
+	conn   *network.Conn
 	run    *run // requests to append together, or nil
 	target target
 }
 
 // Connect returns the state of a new connection.
-func (h *Handlers) Connect(conn *server.Conn) Connection { return Connection{h: h, conn: conn} }
+func (h *Handlers) Connect(conn *network.Conn) Connection { return Connection{h: h, conn: conn} }

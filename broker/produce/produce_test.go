@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -19,22 +19,22 @@ import (
 
 // idleHandler hands out the server's end of a connection on which nothing is sent.
 type idleHandler struct {
-	server.Handler
-	server.ConnHandler
-	conns chan *server.Conn
+	network.Handler
+	network.ConnHandler
+	conns chan *network.Conn
 }
 
-func (h idleHandler) Connect(c *server.Conn) server.ConnHandler              { h.conns <- c; return h }
-func (idleHandler) ConnectionDelay(netip.Addr) time.Duration                 { return 0 }
-func (idleHandler) Authenticated(*server.Conn, *server.Authentication) error { return nil }
-func (idleHandler) Flush()                                                   {}
-func (idleHandler) Close()                                                   {}
+func (h idleHandler) Connect(c *network.Conn) network.ConnHandler              { h.conns <- c; return h }
+func (idleHandler) ConnectionDelay(netip.Addr) time.Duration                   { return 0 }
+func (idleHandler) Authenticated(*network.Conn, *network.Authentication) error { return nil }
+func (idleHandler) Flush()                                                     {}
+func (idleHandler) Close()                                                     {}
 
-func idleConn(t *testing.T) *server.Conn {
-	h := idleHandler{conns: make(chan *server.Conn, 1)}
-	s := server.New(server.Options{Handler: h, Settings: server.Settings{MaxConnections: math.MaxInt32, MaxConnectionsPerIP: math.MaxInt32,
+func idleConn(t *testing.T) *network.Conn {
+	h := idleHandler{conns: make(chan *network.Conn, 1)}
+	s := network.New(network.Options{Handler: h, Settings: network.Settings{MaxConnections: math.MaxInt32, MaxConnectionsPerIP: math.MaxInt32,
 		MaxConnectionCreationRate: math.MaxInt32, ConnectionsMaxIdle: -1}})
-	conn, err := s.Attach(server.Represented{Address: netip.IPv6Loopback()})
+	conn, err := s.Attach(network.Represented{Address: netip.IPv6Loopback()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		registryErr = step.registry
-		p := &produce{h: h, c: c, r: &server.Request{Conn: conn, Version: 9}}
+		p := &produce{h: h, c: c, r: &network.Request{Conn: conn, Version: 9}}
 		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch}, &protocol.ProduceResponsePartition{}); !errors.Is(err, step.want) {
 			t.Errorf("request %d, with sequence %d: %v, want %v", i, step.sequence, err, step.want)
 		}

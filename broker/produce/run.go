@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,7 +25,7 @@ type run struct {
 	acks      int16
 	produces  []*produce
 	group     []log.GroupAppend
-	answered  []*server.Request
+	answered  []*network.Request
 }
 
 // maxRun bounds the requests of a run, and so the time until the first one gets its answer.

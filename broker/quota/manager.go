@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/places"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -39,8 +39,8 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  places.Places[owner] // limits the sensors per client, except overflow sensors (see standsForOthers)
-	lookMs  int64                // the earliest time for the next search for idle sensors
+	places  limit.Places[owner] // limits the sensors per client, except overflow sensors (see standsForOthers)
+	lookMs  int64               // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 )
 
 // Right is one kind of authorization: an operation on a type of resource.
@@ -21,7 +21,7 @@ type Right struct {
 
 // Rights lists, by API key, every right that the API's handler may check. A check for any other right is denied, so an
 // incomplete entry in the table of APIs cannot go unnoticed.
-type Rights [server.MaxAPIKey][]Right
+type Rights [network.MaxAPIKey][]Right
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
 // principal only through a delegation token, which decideByProof checks for.
@@ -30,7 +30,7 @@ var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 // Authorize reports whether the request's principal may do op to resource. A refusal is logged
 // with the ACL that would allow it, and recorded by the audit log. Handlers use it where a
 // refusal becomes an error code.
-func (c *Context) Authorize(r *server.Request, op acl.Operation, resource acl.Resource) bool {
+func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.Resource) bool {
 	d := c.Decide(r, op, resource)
 	if d.Refused() {
 		c.reportRefusal(r, op, resource, d)
@@ -47,7 +47,7 @@ func (c *Context) Authorize(r *server.Request, op acl.Operation, resource acl.Re
 //   - An answer leaves out what the principal may not see. Handlers then check Allowed.
 //   - One of several rights is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
 //     lets the request pass, and call Authorize for the last right.
-func (c *Context) Decide(r *server.Request, op acl.Operation, resource acl.Resource) acl.Decision {
+func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
 	if !c.listed(r, op, resource.Type) {
 		return acl.Decision{}
 	}
@@ -55,14 +55,14 @@ func (c *Context) Decide(r *server.Request, op acl.Operation, resource acl.Resou
 }
 
 // DecideAny is like Decide, but asks whether op is allowed on at least one resource of the given type.
-func (c *Context) DecideAny(r *server.Request, op acl.Operation, t acl.ResourceType) acl.Decision {
+func (c *Context) DecideAny(r *network.Request, op acl.Operation, t acl.ResourceType) acl.Decision {
 	if !c.listed(r, op, t) {
 		return acl.Decision{}
 	}
 	return c.Access.AuthorizeAny(r.Session.Principal, r.Session.Host, op, t)
 }
 
-func (c *Context) decide(r *server.Request, op acl.Operation, resource acl.Resource) acl.Decision {
+func (c *Context) decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
 	if d, decided := c.decideByProof(r, op); decided {
 		return d
 	}
@@ -78,11 +78,11 @@ func (c *Context) IsProtected(topic string) bool { return c.ACLs != nil && c.ACL
 
 // IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
 // has the ClusterAction permission that it requires. It grants nothing and logs nothing. It is safe for concurrent use.
-func (c *Context) IsBetweenNodes(s *server.Session, key int16) bool {
-	if key < 0 || key >= server.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
+func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
+	if key < 0 || key >= network.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
 		return false
 	}
-	if d, decided := c.decideByProof(&server.Request{Session: s}, acl.ClusterAction); decided {
+	if d, decided := c.decideByProof(&network.Request{Session: s}, acl.ClusterAction); decided {
 		return d.Allowed
 	}
 	return c.Access.Authorize(s.Principal, s.Host, acl.ClusterAction, acl.Cluster()).Allowed
@@ -91,7 +91,7 @@ func (c *Context) IsBetweenNodes(s *server.Session, key int16) bool {
 // decideByProof makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node
 // that has proved that it knows the secret may do everything, as Apache Kafka's brokers may by being super users. All
 // other clients are denied ClusterAction, regardless of ACLs.
-func (c *Context) decideByProof(r *server.Request, op acl.Operation) (d acl.Decision, decided bool) {
+func (c *Context) decideByProof(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
 	if !c.ByProof {
 		return d, false
 	}
@@ -100,7 +100,7 @@ func (c *Context) decideByProof(r *server.Request, op acl.Operation) (d acl.Deci
 	return acl.Decision{Allowed: isNode}, isNode || op == acl.ClusterAction
 }
 
-func (c *Context) listed(r *server.Request, op acl.Operation, t acl.ResourceType) bool {
+func (c *Context) listed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
 	for _, right := range c.Rights[r.Key] {
 		if right == (Right{op, t}) {
 			return true
@@ -117,7 +117,7 @@ func (c *Context) listed(r *server.Request, op acl.Operation, t acl.ResourceType
 
 // Operations returns the operations that the request's principal may do on a resource, as a bit field: bit n is set for
 // operation n.
-func (c *Context) Operations(r *server.Request, resource acl.Resource) int32 {
+func (c *Context) Operations(r *network.Request, resource acl.Resource) int32 {
 	var field int32
 	for _, op := range resource.Type.Operations() {
 		if c.decide(r, op, resource).Allowed {
@@ -130,7 +130,7 @@ func (c *Context) Operations(r *server.Request, resource acl.Resource) int32 {
 // OperationsNotAsked is the value of an authorized-operations field that the client did not ask for.
 const OperationsNotAsked = -2147483648
 
-func (c *Context) reportRefusal(r *server.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
+func (c *Context) reportRefusal(r *network.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
 	c.refused(action(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
 }
 
@@ -160,12 +160,12 @@ func grantCommand(a *acl.Action, d acl.Decision) string {
 	return a.GrantCommand(d)
 }
 
-func action(r *server.Request, op acl.Operation, resource acl.Resource) acl.Action {
+func action(r *network.Request, op acl.Operation, resource acl.Resource) acl.Action {
 	return acl.Action{Principal: r.Session.Principal, Host: r.Session.Host, Operation: op, Resource: resource, API: r.API.Name, RefCount: 1}
 }
 
 // Event returns an audit event with the fields that all events of a request have in common.
-func Event(r *server.Request, kind audit.Kind, outcome audit.Outcome) audit.Event {
+func Event(r *network.Request, kind audit.Kind, outcome audit.Outcome) audit.Event {
 	return audit.Event{Kind: kind, Outcome: outcome, Principal: r.Session.Principal.String(), Peer: acl.HostText(r.Session.Host),
 		Listener: r.Session.Listener.Name(), Connection: r.Conn.ID(), ClientID: r.ClientID, API: r.APIName(), Version: r.Version,
 		CorrelationID: r.CorrelationID}
@@ -173,7 +173,7 @@ func Event(r *server.Request, kind audit.Kind, outcome audit.Outcome) audit.Even
 
 // AuditCreation records topics that a request creates as a side effect, as Metadata does with auto.create.topics.enable. The
 // outcome audit.Begun records the intention beforehand; if that call fails, the topics must not be created.
-func (c *Context) AuditCreation(r *server.Request, outcome audit.Outcome, names []string) error {
+func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names []string) error {
 	if !c.Audit.Enabled() || len(names) == 0 {
 		return nil
 	}

@@ -4,11 +4,11 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
-	"github.com/barnabas-broker/barnabas/broker/server"
 )
 
-// Client is the state of one connection that all handlers share. The broker's [server.ConnHandler] embeds it.
+// Client is the state of one connection that all handlers share. The broker's [network.ConnHandler] embeds it.
 type Client struct {
 	Context *Context
 	Usage   quota.Client // the client's usage of its quotas
@@ -34,6 +34,6 @@ type Client struct {
 func (c *Client) Shared() *Client { return c }
 
 // ClientOf returns the client that has sent a request.
-func ClientOf(r *server.Request) *Client {
+func ClientOf(r *network.Request) *Client {
 	return r.Conn.Handler().(interface{ Shared() *Client }).Shared()
 }

@@ -6,10 +6,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
-	"github.com/barnabas-broker/barnabas/broker/clock"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -24,7 +24,7 @@ type Context struct {
 	Metadata metadata.Store
 	Config   func() *config.Config // returns the effective settings, including dynamic ones
 	Replicas *replication.Manager
-	Sockets  *server.Server // provides timers and the memory pool that requests share
+	Sockets  *network.Server // provides timers and the memory pool that requests share
 	Quotas   *quota.Manager
 	Metrics  Metrics
 	Deleted  DeletedNames

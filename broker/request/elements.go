@@ -3,21 +3,21 @@ package request
 import (
 	"encoding/binary"
 
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ElementWriter encodes a response element by element, so that a long response is never in
 // memory as structs. It serves responses that consist of a throttle time and one list.
 type ElementWriter struct {
-	r        *server.Request
+	r        *network.Request
 	flexible bool
 	throttle int // position of the throttle time in r.Encoded
 	one      []byte
 }
 
 // BeginElements begins the response to r, which will have count elements.
-func BeginElements(r *server.Request, flexible bool, count int) *ElementWriter {
+func BeginElements(r *network.Request, flexible bool, count int) *ElementWriter {
 	w := &ElementWriter{r: r, flexible: flexible}
 	b := r.BeginResponse(w.flexible)
 	w.throttle = len(b)

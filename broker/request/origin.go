@@ -3,13 +3,13 @@ package request
 import (
 	"context"
 
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata/origin"
 )
 
 // OnBehalfOf returns the context for a metadata command that a client has asked for. Without it, Apache Kafka's controllers
 // would carry out the command with the rights and the quota of this broker. The handler still has to authorize the request.
-func OnBehalfOf(ctx context.Context, r *server.Request) context.Context {
+func OnBehalfOf(ctx context.Context, r *network.Request) context.Context {
 	s := r.Session
 	return origin.With(ctx, origin.Client{PrincipalType: s.Principal.Type, PrincipalName: s.Principal.Name, ByToken: s.TokenID != "",
 		Host: s.Host, ID: r.ClientID})

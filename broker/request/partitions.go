@@ -1,7 +1,7 @@
 package request
 
 import (
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -28,7 +28,7 @@ func (c *Context) WhyNotHosted(topic string, n int32) error {
 
 // NameLeader adds a leader hint to the response for a client that sent its request to the wrong broker (KIP-951). It stores
 // the partition's leader in *leader, and appends that broker's address on the client's own listener to *endpoints.
-func (c *Context) NameLeader(r *server.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
+func (c *Context) NameLeader(r *network.Request, topic string, partition int32, leader **protocol.LeaderIDAndEpoch, endpoints *[]protocol.NodeEndpoint) {
 	image := c.Image()
 	p := image.Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
 	if p == nil || p.Leader == c.NodeID && c.Replicas.Get(topic, partition) == nil { // the controller has not told this broker yet that it leads

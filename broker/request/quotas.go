@@ -3,8 +3,8 @@ package request
 import (
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,7 +12,7 @@ import (
 
 // Use charges an amount to one of the client's quotas. If the client is over the quota, the answer carries the throttle
 // time, and the broker stops reading from the connection for that time (KIP-219).
-func Use(r *server.Request, kind quota.Kind, amount float64) {
+func Use(r *network.Request, kind quota.Kind, amount float64) {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(kind) {
 		return
@@ -23,7 +23,7 @@ func Use(r *server.Request, kind quota.Kind, amount float64) {
 // UseTime charges the time of a request to the request-time quota: from its arrival until its handler returned, without any
 // wait after that. The request's own answer may have been sent by then, so the next answer on the connection carries the
 // throttle time.
-func (c *Client) UseTime(conn *server.Conn, began time.Time) {
+func (c *Client) UseTime(conn *network.Conn, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
 		return
 	}
@@ -34,14 +34,14 @@ func (c *Client) UseTime(conn *server.Conn, began time.Time) {
 
 // Exempt excludes a request from the request-time quota, as Apache does for requests between
 // brokers. Throttled replicas would fall out of sync. The handler calls it before it returns.
-func Exempt(r *server.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
+func Exempt(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
 
 // Wait makes the client wait for at least d after the answer.
-func Wait(r *server.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
+func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
 
 // ThrottleMs returns the throttle time of the answer in milliseconds, and stops reading from the connection for that time.
 // It is called once, when the answer is encoded.
-func ThrottleMs(r *server.Request) int32 {
+func ThrottleMs(r *network.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
 		// As on Apache, a fetch that is over its bandwidth quota is throttled for that alone.
 		Use(r, quota.Request, 0)
@@ -53,7 +53,7 @@ func ThrottleMs(r *server.Request) int32 {
 }
 
 // SetThrottle puts the throttle time into an answer that has a field for it.
-func SetThrottle(r *server.Request, resp kmsg.Response) {
+func SetThrottle(r *network.Request, resp kmsg.Response) {
 	if ms := ThrottleMs(r); ms > 0 {
 		if t, ok := resp.(kmsg.SetThrottleResponse); ok {
 			t.SetThrottle(ms)
@@ -64,7 +64,7 @@ func SetThrottle(r *server.Request, resp kmsg.Response) {
 // Mutate charges partitions to the client's controller_mutation_rate quota. If the client is over the quota and the request
 // version is at least strictFrom, it returns an error. Clients with older versions do not know this error, so they are only
 // throttled (KIP-599).
-func Mutate(r *server.Request, strictFrom int16, partitions int) error {
+func Mutate(r *network.Request, strictFrom int16, partitions int) error {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		return nil
@@ -83,7 +83,7 @@ func Mutate(r *server.Request, strictFrom int16, partitions int) error {
 }
 
 // Unmutate refunds what Mutate charged for partitions that were later rejected, and recomputes the throttle time.
-func Unmutate(r *server.Request, partitions int) {
+func Unmutate(r *network.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		return
@@ -94,7 +94,7 @@ func Unmutate(r *server.Request, partitions int) {
 // MayCreate charges the partitions of a topic that a request creates as a side effect to the client's
 // controller_mutation_rate quota. It reports false if the client is over the quota. As on Apache, such a client is not
 // throttled: it asks for the topic again later.
-func MayCreate(r *server.Request, partitions int) bool {
+func MayCreate(r *network.Request, partitions int) bool {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		return true
@@ -104,7 +104,7 @@ func MayCreate(r *server.Request, partitions int) bool {
 }
 
 // NotCreated refunds what MayCreate charged for topics that were then not created.
-func NotCreated(r *server.Request, partitions int) {
+func NotCreated(r *network.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions > 0 && c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, r.Session.Principal.Name, r.ClientID, -float64(partitions), time.Now())

@@ -10,7 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // addressPrincipals is the setting barnabas.address.principals, sorted with the longest prefixes first.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // configureTLS puts changed ssl.* settings in force.

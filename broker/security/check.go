@@ -7,7 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // ListenerCheck is the result of reading a listener's security settings in the same way as at startup.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 const kerberosLoginModule = "com.sun.security.auth.module.Krb5LoginModule"

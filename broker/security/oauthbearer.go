@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/bearer"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 const allowUnsecured = "For tests, barnabas.oauthbearer.unsecured.allowed=true allows it"

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 func TestListenersWithOneTrustStoreWarnOnce(t *testing.T) {

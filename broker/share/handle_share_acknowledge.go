@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -15,7 +15,7 @@ import (
 // shareAcks are the acknowledgements of one request.
 type shareAcks struct {
 	h          *Handlers
-	r          *server.Request
+	r          *network.Request
 	renews     bool
 	partitions []partitionAcks
 }
@@ -27,7 +27,7 @@ type partitionAcks struct {
 	err       error // the outcome
 }
 
-func newShareAcks(h *Handlers, r *server.Request, renews bool) *shareAcks {
+func newShareAcks(h *Handlers, r *network.Request, renews bool) *shareAcks {
 	return &shareAcks{h: h, r: r, renews: renews}
 }
 
@@ -92,7 +92,7 @@ func (a *shareAcks) find(m shareMember, p *partitionAcks, mayRenew bool) (*share
 
 // HandleShareAcknowledge, key 79, v1-v2 (KIP-932): a member acknowledges records that it has acquired. Needs Read on the
 // group and on each topic.
-func (h *Handlers) HandleShareAcknowledge(r *server.Request) {
+func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareAcknowledgeRequest)
 	resp := kmsg.NewPtrShareAcknowledgeResponse()
 	session := sessionRequest{shareMember: shareMember{stringOf(req.GroupID), stringOf(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),

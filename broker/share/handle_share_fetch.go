@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -20,7 +20,7 @@ import (
 // shareFetch is a ShareFetch request under way. It has a goroutine of its own.
 type shareFetch struct {
 	h        *Handlers
-	r        *server.Request
+	r        *network.Request
 	session  sessionRequest
 	settings config.GroupSettings
 	request  locks.Acquisition // a template; each partition fills in the remaining fields
@@ -48,7 +48,7 @@ const maxShareFetchBytes = 4 << 20
 
 // HandleShareFetch, key 78, v1-v2 (KIP-932): acquires records for a member of a share group, and applies its
 // acknowledgements of earlier records. Needs Read on the group and on each topic.
-func (h *Handlers) HandleShareFetch(r *server.Request) {
+func (h *Handlers) HandleShareFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareFetchRequest)
 	f := &shareFetch{h: h, r: r, resp: kmsg.NewPtrShareFetchResponse(), wake: make(chan struct{}, 1), closed: make(chan struct{}),
 		topics: map[protocol.UUID]int{}, slots: map[sharestate.Key]int{}}
@@ -299,7 +299,7 @@ func (f *shareFetch) fail(key sharestate.Key, err error) {
 
 // leaderOfShare returns the leader of a partition, and the address at which the client can reach it, nil if it
 // cannot.
-func (h *Handlers) leaderOfShare(r *server.Request, topic protocol.UUID, partition int32) (protocol.LeaderIDAndEpoch, *protocol.NodeEndpoint) {
+func (h *Handlers) leaderOfShare(r *network.Request, topic protocol.UUID, partition int32) (protocol.LeaderIDAndEpoch, *protocol.NodeEndpoint) {
 	var leader *protocol.LeaderIDAndEpoch
 	var endpoints []protocol.NodeEndpoint
 	if t := h.Image().TopicByID(topic); t != nil {

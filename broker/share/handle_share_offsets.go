@@ -5,11 +5,11 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -18,7 +18,7 @@ import (
 
 // HandleDescribeShareGroupOffsets, key 90, v0-v1 (KIP-932, KIP-1226): the progress of share groups. Needs Describe on each
 // group and on each topic. If the request asks for all topics, unauthorized ones are left out.
-func (h *Handlers) HandleDescribeShareGroupOffsets(r *server.Request) {
+func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DescribeShareGroupOffsetsRequest), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	searches := shareSearches{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
 	resp.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(req.Groups))
@@ -32,7 +32,7 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *server.Request) {
 		topics := g.Topics
 		if topics == nil {
 			if r.Refuses(g.GroupID) {
-				err := server.ErrRepeated
+				err := network.ErrRepeated
 				out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 				continue
 			}
@@ -81,7 +81,7 @@ func (s *shareSearches) wait() {
 const sharedPartitionBytes = 64
 
 // readableShareTopics lists the topics that a group reads and that the client may describe, with their partitions.
-func (h *Handlers) readableShareTopics(r *server.Request, shared []group.SharedPartition) (topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) {
+func (h *Handlers) readableShareTopics(r *network.Request, shared []group.SharedPartition) (topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) {
 	image := h.Image()
 	for _, p := range shared {
 		t := image.TopicByID(p.TopicID)
@@ -97,7 +97,7 @@ func (h *Handlers) readableShareTopics(r *server.Request, shared []group.SharedP
 	return topics
 }
 
-func (h *Handlers) describeShareTopic(r *server.Request, groupID string, asked *kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
+func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked *kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
 	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopic, searches *shareSearches) {
 	out.Topic, out.Partitions = asked.Topic, make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(asked.Partitions))
 	mayRead := h.Authorize(r, acl.Describe, acl.Topic(asked.Topic))
@@ -139,7 +139,7 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 			return
 		}
 		out.StartOffset, out.LeaderEpoch = a.summary.StartOffset, a.summary.LeaderEpoch
-		h.offsets.Search(peers.OffsetSearch{Partition: protocol.TopicPartition{Topic: topic, Partition: key.Partition}, Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
+		h.offsets.Search(brokerclient.OffsetSearch{Partition: protocol.TopicPartition{Topic: topic, Partition: key.Partition}, Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
 			if err == nil && a.summary.Finished >= 0 {
 				out.Lag = max(0, end-a.summary.StartOffset-int64(a.summary.Finished))
 			}
@@ -150,7 +150,7 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 
 // HandleAlterShareGroupOffsets, key 91, v0 (KIP-932): sets new start offsets for a share group without members. Needs Read
 // on the group and on each topic.
-func (h *Handlers) HandleAlterShareGroupOffsets(r *server.Request) {
+func (h *Handlers) HandleAlterShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.AlterShareGroupOffsetsRequest), kmsg.NewPtrAlterShareGroupOffsetsResponse()
 	refuse := func(err error) {
 		resp.ErrorCode, resp.ErrorMessage, resp.Topics = request.ErrorCode(err), messageOrDefault(err), nil
@@ -229,7 +229,7 @@ func messageOrDefault(err error) *string {
 
 // HandleDeleteShareGroupOffsets, key 92, v0 (KIP-932): deletes a share group's progress in the given topics. The group must
 // have no members. Needs Delete on the group and Read on each topic.
-func (h *Handlers) HandleDeleteShareGroupOffsets(r *server.Request) {
+func (h *Handlers) HandleDeleteShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupOffsetsRequest), kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	refuse := func(err error) {
 		resp.ErrorCode, resp.ErrorMessage, resp.Topics = request.ErrorCode(err), messageOrDefault(err), nil

@@ -4,10 +4,10 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -16,7 +16,7 @@ import (
 // partition, and answers the request when all calls are done.
 type shareStateRequests struct {
 	h     *Handlers
-	r     *server.Request
+	r     *network.Request
 	group string
 	calls sync.WaitGroup
 }
@@ -60,7 +60,7 @@ func (s *shareStateRequests) reply(resp kmsg.Response) {
 
 // HandleInitializeShareGroupState, key 83, v0 (KIP-932): initializes a share group's state for partitions. Needs
 // ClusterAction.
-func (h *Handlers) HandleInitializeShareGroupState(r *server.Request) {
+func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.InitializeShareGroupStateRequest), kmsg.NewPtrInitializeShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
 	resp.Topics = make([]kmsg.InitializeShareGroupStateResponseTopic, len(req.Topics))
@@ -80,7 +80,7 @@ func (h *Handlers) HandleInitializeShareGroupState(r *server.Request) {
 
 // HandleReadShareGroupState, key 84, v0 (KIP-932): returns a share group's state for partitions to their leader. Needs
 // ClusterAction.
-func (h *Handlers) HandleReadShareGroupState(r *server.Request) {
+func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateRequest), kmsg.NewPtrReadShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
 	resp.Topics = make([]kmsg.ReadShareGroupStateResponseTopic, len(req.Topics))
@@ -106,7 +106,7 @@ func (h *Handlers) HandleReadShareGroupState(r *server.Request) {
 
 // HandleWriteShareGroupState, key 85, v0-v1 (KIP-932, KIP-1226): stores what a share group has processed. Needs
 // ClusterAction.
-func (h *Handlers) HandleWriteShareGroupState(r *server.Request) {
+func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.WriteShareGroupStateRequest), kmsg.NewPtrWriteShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
 	resp.Topics = make([]kmsg.WriteShareGroupStateResponseTopic, len(req.Topics))
@@ -133,7 +133,7 @@ func (h *Handlers) HandleWriteShareGroupState(r *server.Request) {
 
 // HandleDeleteShareGroupState, key 86, v0 (KIP-932): forgets what a share group has processed. Needs
 // ClusterAction.
-func (h *Handlers) HandleDeleteShareGroupState(r *server.Request) {
+func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupStateRequest), kmsg.NewPtrDeleteShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
 	resp.Topics = make([]kmsg.DeleteShareGroupStateResponseTopic, len(req.Topics))
@@ -153,7 +153,7 @@ func (h *Handlers) HandleDeleteShareGroupState(r *server.Request) {
 
 // HandleReadShareGroupStateSummary, key 87, v0-v1 (KIP-932, KIP-1226): a summary of a share group's progress. Needs
 // ClusterAction.
-func (h *Handlers) HandleReadShareGroupStateSummary(r *server.Request) {
+func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateSummaryRequest), kmsg.NewPtrReadShareGroupStateSummaryResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
 	resp.Topics = make([]kmsg.ReadShareGroupStateSummaryResponseTopic, len(req.Topics))

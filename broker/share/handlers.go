@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -18,8 +18,8 @@ import (
 type Options struct {
 	PruneInterval time.Duration // share.coordinator.state.topic.prune.interval.ms
 	Logger        *slog.Logger  // the logger for the share coordinator
-	Peers         *peers.Peers
-	Offsets       *peers.OffsetSearcher
+	Peers         *brokerclient.Peers
+	Offsets       *brokerclient.OffsetSearcher
 	// SessionMemory is how many bytes all share sessions may hold together.
 	SessionMemory int64
 	// EnsureTopic creates an internal topic unless it exists.
@@ -33,8 +33,8 @@ type Handlers struct {
 	groups  *group.Coordinator // set by Start
 	states  *sharestate.Coordinator
 	shared  *sharedPartitions
-	calls   *peers.Sender[shareStateCall]
-	offsets *peers.OffsetSearcher
+	calls   *brokerclient.Sender[shareStateCall]
+	offsets *brokerclient.OffsetSearcher
 	started time.Time
 	wg      sync.WaitGroup // counts the goroutines that are writing dead letters
 }
@@ -45,7 +45,7 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.shared = newSharedPartitions(h, opts.SessionMemory)
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger})
-	h.calls = peers.NewSender(opts.Peers, peers.SenderOptions[shareStateCall]{Request: shareStateRequest, Answer: answerShareStates,
+	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, Answer: answerShareStates,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
 		}})

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/clock"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/places"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -27,15 +27,15 @@ type sharedPartitions struct {
 	partitions map[sharestate.Key]*sharedPartition
 	readers    map[sharestate.Key]int // the number of sessions that include each partition
 	sessions   map[shareMember]*shareSession
-	places     places.Places[shareClient] // counts the sessions of each client
-	held       places.Places[shareClient] // counts the partitions in the sessions of each client
+	places     limit.Places[shareClient] // counts the sessions of each client
+	held       limit.Places[shareClient] // counts the partitions in the sessions of each client
 }
 
 // newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	// Divide by two, because places.Places keeps a reserve of the same size on top of its limit.
+	// Divide by two, because limit.Places keeps a reserve of the same size on top of its limit.
 	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
-	return &sharedPartitions{h: h, held: places.Places[shareClient]{Most: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
+	return &sharedPartitions{h: h, held: limit.Places[shareClient]{Most: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 
 // sharedPartition is the state of one share group in one partition, in memory while members read it.

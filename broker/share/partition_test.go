@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -101,7 +101,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 	h := &Handlers{Context: &request.Context{Config: func() *config.Config { return c }}}
 	s := newSharedPartitions(h, 0)
 	open := func(address, member string) protocol.ErrorCode {
-		client := shareClientOf(&server.Request{Session: &server.Session{Principal: auth.Anonymous, Host: netip.MustParseAddr(address)}})
+		client := shareClientOf(&network.Request{Session: &network.Session{Principal: auth.Anonymous, Host: netip.MustParseAddr(address)}})
 		_, code := s.enter(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
 		return code
 	}

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -39,7 +39,7 @@ type shareClient struct {
 	address   netip.Addr // see auth.NetworkOf
 }
 
-func shareClientOf(r *server.Request) shareClient {
+func shareClientOf(r *network.Request) shareClient {
 	return shareClient{r.Session.Principal, auth.NetworkOf(r.Session.Host)}
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

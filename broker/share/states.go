@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/peers"
-	"github.com/barnabas-broker/barnabas/broker/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -115,7 +115,7 @@ func (s shareStates) each(partitions []group.SharedPartition, f func(p *group.Sh
 // according to share.auto.offset.reset.
 func (h *Handlers) shareResetOffset(groupID string, tp protocol.TopicPartition, done func(int64, error)) {
 	settings := h.GroupSettings(groupID)
-	search := peers.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: done}
+	search := brokerclient.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: done}
 	switch settings.ShareOffsetReset {
 	case "earliest":
 		search.Timestamp = log.TimestampEarliest

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
 )
 
 // testManager is a Manager with a clock and a receiver of the test.

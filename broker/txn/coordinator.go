@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/clock"
 )
 
 // ledPartitions loads the partitions that this broker leads, and writes their records.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,7 +37,7 @@ func (h *Handlers) OpenTransactions() (open []hanging.Transaction) {
 func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Found, error) {
 	ctx, cancel := context.WithTimeout(h.Done, findTimeout)
 	defer cancel()
-	conns := map[int32]peers.Connection{}
+	conns := map[int32]brokerclient.Connection{}
 	defer func() {
 		for _, conn := range conns {
 			conn.Close()

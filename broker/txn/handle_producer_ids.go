@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -70,7 +70,7 @@ func (h *Handlers) ReserveProducerIDs(ctx context.Context) error {
 
 // HandleInitProducerID, key 22, v0-v5 (KIP-98, KIP-360): allocates a producer id. Needs IdempotentWrite on the cluster or
 // Write on any topic. A request with a transactional id needs Write on that id instead.
-func (h *Handlers) HandleInitProducerID(r *server.Request) {
+func (h *Handlers) HandleInitProducerID(r *network.Request) {
 	req := r.Msg.(*kmsg.InitProducerIDRequest)
 	if req.TransactionalID != nil {
 		h.initTransactionalProducer(r, req)
@@ -87,7 +87,7 @@ func (h *Handlers) HandleInitProducerID(r *server.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) initProducerID(r *server.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
+func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
 	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Refused() && h.DecideAny(r, acl.Write, acl.TopicResource).Refused() &&
 		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize also records the denial
 		return -1, -1, protocol.ErrClusterAuthorizationFailed

@@ -6,9 +6,9 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/pattern"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/server"
+	"github.com/barnabas-broker/barnabas/internal/pattern"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -17,7 +17,7 @@ import (
 
 // fencedCode replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH if the request version is lower than the parameter since.
 // Those clients do not know the newer code.
-func fencedCode(r *server.Request, code protocol.ErrorCode, since int16) int16 {
+func fencedCode(r *network.Request, code protocol.ErrorCode, since int16) int16 {
 	if code == protocol.ErrProducerFenced && r.Version < since {
 		code = protocol.ErrInvalidProducerEpoch
 	}
@@ -25,7 +25,7 @@ func fencedCode(r *server.Request, code protocol.ErrorCode, since int16) int16 {
 }
 
 // initTransactionalProducer answers an InitProducerId with a transactional id.
-func (h *Handlers) initTransactionalProducer(r *server.Request, req *kmsg.InitProducerIDRequest) {
+func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitProducerIDRequest) {
 	answer := func(p Producer, code protocol.ErrorCode) {
 		resp := kmsg.NewPtrInitProducerIDResponse()
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = fencedCode(r, code, 4), p.ID, p.Epoch
@@ -46,7 +46,7 @@ func (h *Handlers) initTransactionalProducer(r *server.Request, req *kmsg.InitPr
 // from clients and needs Write on the transactional id and on each topic. Later versions come from brokers and need
 // ClusterAction; they can also just verify that partitions are in the transaction. Some clients send these versions too, and
 // then need the same rights as for v3.
-func (h *Handlers) HandleAddPartitionsToTxn(r *server.Request) {
+func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddPartitionsToTxnRequest)
 	if r.Version >= firstForBrokers {
 		h.addPartitionsForBrokers(r, req)
@@ -103,7 +103,7 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *server.Request) {
 }
 
 // addPartitionsForBrokers serves v4 and later, which a partition leader sends before it appends a transactional batch.
-func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddPartitionsToTxnRequest) {
+func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPartitionsToTxnRequest) {
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	if !h.mayAddPartitions(r, req.Transactions) {
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
@@ -168,7 +168,7 @@ func (h *Handlers) addPartitionsForBrokers(r *server.Request, req *kmsg.AddParti
 // that v3 would need. With an authorizer, Apache Kafka accepts only ClusterAction. This broker is more lenient because, if a
 // cluster secret is configured, only brokers can have ClusterAction. A client that sends v4 or later would otherwise be
 // unable to use transactions.
-func (h *Handlers) mayAddPartitions(r *server.Request, transactions []kmsg.AddPartitionsToTxnRequestTransaction) bool {
+func (h *Handlers) mayAddPartitions(r *network.Request, transactions []kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
 		return true
 	}
@@ -208,7 +208,7 @@ func counter(n int, done func()) func() {
 
 // HandleAddOffsetsToTxn, key 25, v0-v4 (KIP-98): offsets of a group will be committed with the
 // transaction. Needs Write on the transactional id and Read on the group.
-func (h *Handlers) HandleAddOffsetsToTxn(r *server.Request) {
+func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddOffsetsToTxnRequest)
 	answer := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrAddOffsetsToTxnResponse()
@@ -237,7 +237,7 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *server.Request) {
 
 // HandleEndTxn, key 26, v0-v5 (KIP-98, KIP-890): commit or abort a transaction. Needs Write on
 // the transactional id.
-func (h *Handlers) HandleEndTxn(r *server.Request) {
+func (h *Handlers) HandleEndTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.EndTxnRequest)
 	answer := func(p Producer, code protocol.ErrorCode) {
 		resp := kmsg.NewPtrEndTxnResponse()
@@ -257,7 +257,7 @@ func (h *Handlers) HandleEndTxn(r *server.Request) {
 
 // HandleTxnOffsetCommit, key 28, v0-v6 (KIP-98, KIP-447, KIP-890): commit a group's offsets
 // with a transaction. Needs Write on the transactional id, Read on the group and on each topic.
-func (h *Handlers) HandleTxnOffsetCommit(r *server.Request) {
+func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 	req := r.Msg.(*kmsg.TxnOffsetCommitRequest)
 	refuse := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
@@ -339,7 +339,7 @@ func (h *Handlers) verifyOffsets(req *kmsg.TxnOffsetCommitRequest, done func(*lo
 
 // HandleWriteTxnMarkers, key 27, v0-v2 (KIP-98, KIP-664, KIP-1228): write commit or abort markers, on behalf of a
 // transaction coordinator or of an administrator. Needs Alter or ClusterAction on the cluster.
-func (h *Handlers) HandleWriteTxnMarkers(r *server.Request) {
+func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	req := r.Msg.(*kmsg.WriteTxnMarkersRequest)
 	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Refused() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
@@ -405,7 +405,7 @@ func (h *Handlers) HandleWriteTxnMarkers(r *server.Request) {
 
 // HandleDescribeTransactions, key 65, v0 (KIP-664): the state of transactional ids. Needs Describe on each id. It shows only
 // the partitions of topics on which the client has Describe.
-func (h *Handlers) HandleDescribeTransactions(r *server.Request) {
+func (h *Handlers) HandleDescribeTransactions(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeTransactionsRequest)
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
 	image := h.Image()
@@ -419,7 +419,7 @@ func (h *Handlers) HandleDescribeTransactions(r *server.Request) {
 			continue
 		}
 		if r.Refuses(id) {
-			out.ErrorCode = request.ErrorCode(server.ErrRepeated)
+			out.ErrorCode = request.ErrorCode(network.ErrRepeated)
 			resp.TransactionStates = append(resp.TransactionStates, out)
 			continue
 		}
@@ -463,7 +463,7 @@ func transactionsLike(list []Description, ids *pattern.Pattern, steps int) (like
 
 // HandleListTransactions, key 66, v0-v2 (KIP-664, KIP-994, KIP-1152): the transactional ids that this broker coordinates. It
 // lists only the ids on which the client has Describe.
-func (h *Handlers) HandleListTransactions(r *server.Request) {
+func (h *Handlers) HandleListTransactions(r *network.Request) {
 	req := r.Msg.(*kmsg.ListTransactionsRequest)
 	resp := kmsg.NewPtrListTransactionsResponse()
 	states, unknown := map[State]bool{}, []string{}

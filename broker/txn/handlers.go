@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/peers"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -17,7 +17,7 @@ import (
 type HandlerOptions struct {
 	Config Config
 	Logger *slog.Logger // the coordinator's logger
-	Peers  *peers.Peers
+	Peers  *brokerclient.Peers
 	// Groups receives the offsets that are committed in a transaction, and is notified when the transaction ends.
 	Groups        *group.Coordinator
 	GroupHandlers *group.Handlers
@@ -35,15 +35,15 @@ type Handlers struct {
 	opts          HandlerOptions
 	coordinator   *Coordinator
 	ids           *producerIDs
-	markers       *peers.Sender[remoteMarker]
-	verifications *peers.Sender[remoteVerification]
+	markers       *brokerclient.Sender[remoteMarker]
+	verifications *brokerclient.Sender[remoteVerification]
 }
 
 // NewHandlers returns handlers with a coordinator that leads no partition yet.
 func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h := &Handlers{Context: c, opts: opts, ids: newProducerIDs(c, opts.BrokerEpoch)}
-	h.markers = peers.NewSender(opts.Peers, peers.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
-	h.verifications = peers.NewSender(opts.Peers, peers.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
+	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
+	h.verifications = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
 		Together: mayAskTogether})
 	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.take, Logger: opts.Logger, Clock: c.Clock})

@@ -3,7 +3,7 @@ package txn
 import (
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/pattern"
+	"github.com/barnabas-broker/barnabas/internal/pattern"
 )
 
 func TestTransactionPatternHasABudget(t *testing.T) {

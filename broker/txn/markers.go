@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
-	"github.com/barnabas-broker/barnabas/broker/internaltopic"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"

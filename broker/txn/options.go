@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/clock"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -5,39 +5,39 @@ import (
 	"log/slog"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/broker/admin"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/exposition"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 )
 
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
 const adminListenerKey = "barnabas.admin.listener"
 
-// controllerOnly implements admin.Broker, the source of the administration port's data, for a node that is only a
+// controllerOnly implements monitor.Broker, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerOnly struct{ *broker.ClusterMetrics }
 
-// Ready implements admin.Broker. A controller is ready when it knows the leader of the metadata quorum.
+// Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerOnly) Ready() bool { return c.HasLeader() }
 
-// Behind implements admin.Broker.
+// Behind implements monitor.Broker.
 func (c controllerOnly) Behind() int { return 0 }
 
-// Problems implements admin.Broker.
+// Problems implements monitor.Broker.
 func (c controllerOnly) Problems() []string { return nil }
 
-// WriteMetrics implements admin.Broker.
+// WriteMetrics implements monitor.Broker.
 func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
 // openAdmin opens the administration port. Call it before anything slow, so that health checks do not mistake a long
 // recovery for a dead process. If no address is configured and the default port is in use, for example by another broker on
 // the machine, the broker runs without the port.
-func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*admin.Server, error) {
+func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*monitor.Server, error) {
 	address := c.Broker().AdminListener
 	if address == "" {
 		return nil, nil
 	}
-	port, err := admin.Listen(ctx, admin.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug,
+	port, err := monitor.Listen(ctx, monitor.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug,
 		ProbesOnly: c.Broker().AdminProbesOnly})
 	if err != nil {
 		if c.IsSet(adminListenerKey) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/brokertest"
+	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 func TestDebugBundleHasTheClusterAndNoPasswords(t *testing.T) {

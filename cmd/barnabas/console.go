@@ -3,7 +3,7 @@ package main
 import (
 	"net"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // defaultConsole is the address of the console when the broker starts without a configuration.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 func TestConsoleIsOnWithoutAConfiguration(t *testing.T) {

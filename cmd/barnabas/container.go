@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/storage"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/kafkatools/storage"
 )
 
 // mountedFiles are where users of the apache/kafka image, of the Bitnami image and of ours

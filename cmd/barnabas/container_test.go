@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // A container whose configuration names no directory uses the data that it finds in the volume of another image. If there is no data,

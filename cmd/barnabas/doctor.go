@@ -9,7 +9,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/doctor"
+	"github.com/barnabas-broker/barnabas/internal/doctor"
 )
 
 const doctorUsage = `Usage: barnabas doctor [server.properties] [flags]

@@ -20,10 +20,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/incident"
-	"github.com/barnabas-broker/barnabas/broker/loggers"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -34,8 +34,8 @@ import (
 type watched struct {
 	t       *testing.T
 	options []string
-	server  *server.Server
-	watch   *incident.Watch
+	server  *node.Server
+	watch   *health.Watch
 	ahead   time.Duration // of the clock that the watch reads
 	disk    fillableDisk
 
@@ -85,7 +85,7 @@ func (n *watched) open(ctx context.Context) error {
 		return err
 	}
 	registry := loggers.New(rootLevel("INFO"))
-	n.server, err = server.Open(ctx, server.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk})
+	n.server, err = node.Open(ctx, node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk})
 	if err == nil {
 		n.watch = n.server.Broker().Incidents()
 		n.check()

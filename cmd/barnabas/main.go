@@ -19,12 +19,12 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/bundle"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/devcluster"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/migrate"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/storage"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/testbroker"
+	"github.com/barnabas-broker/barnabas/internal/bundle"
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/devcluster"
+	"github.com/barnabas-broker/barnabas/internal/kafkatools/storage"
+	"github.com/barnabas-broker/barnabas/internal/migrate"
+	"github.com/barnabas-broker/barnabas/internal/testbroker"
 )
 
 // version is set by the linker. If it is not, versionString uses the module version from the build information.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/walk"
+	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
 const root = "../.."

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/barnabas-broker/barnabas/platform"
+	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
 // serverStart is kafka-server-start.sh: [-daemon] server.properties [--override key=value]... With

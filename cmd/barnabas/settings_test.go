@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
 	"github.com/barnabas-broker/barnabas/broker/drift"
-	"github.com/barnabas-broker/barnabas/broker/incident"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/cli"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/doctor"
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/doctor"
+	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -114,7 +114,7 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 
 	// A client gets the list of incidents, but not the settings that DescribeConfigs hides.
 	client := first.client().Broker(1)
-	if _, err := incident.Ask(t.Context(), client, 1); err != nil {
+	if _, err := health.Ask(t.Context(), client, 1); err != nil {
 		t.Error(err)
 	}
 	if entries, err := drift.Describe(t.Context(), client, "1", drift.HiddenName); len(entries) > 0 || err != nil {

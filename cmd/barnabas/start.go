@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/broker/admin"
-	"github.com/barnabas-broker/barnabas/broker/config"
-	"github.com/barnabas-broker/barnabas/broker/loggers"
-	"github.com/barnabas-broker/barnabas/cmd/barnabas/server"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -69,12 +69,12 @@ func start(args []string, stdout, stderr io.Writer) int {
 	}
 	limitMemory(logger)
 	go returnMemory(ctx)
-	err = serve(ctx, server.Options{Config: c, Version: versionString(), Logger: logger, Loggers: registry, Import: imports})
+	err = serve(ctx, node.Options{Config: c, Version: versionString(), Logger: logger, Loggers: registry, Import: imports})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err)
 		fmt.Fprintln(stderr, "barnabas:", err)
 	}
-	var apache *server.ApacheDirError
+	var apache *node.ApacheDirError
 	switch {
 	case errors.As(err, &apache):
 		return exitApacheDir
@@ -131,7 +131,7 @@ func parseStart(args []string) (o config.Options, imports bool, err error) {
 
 // logConfiguration logs what is odd or insecure about the settings that the user chose.
 func logConfiguration(c *config.Config, logger *slog.Logger) {
-	for _, note := range server.Notes(c) {
+	for _, note := range node.Notes(c) {
 		if note.Warn() {
 			logger.Warn(note.String())
 		} else {
@@ -147,7 +147,7 @@ func logConfiguration(c *config.Config, logger *slog.Logger) {
 }
 
 // places returns log lines that say where the data, the listeners, the metrics and the console are.
-func places(c *config.Config, listeners []broker.Listener, port *admin.Server, running *broker.Broker) []string {
+func places(c *config.Config, listeners []broker.Listener, port *monitor.Server, running *broker.Broker) []string {
 	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
 	for _, l := range listeners {
 		if l.Advertised == "" {
@@ -205,10 +205,10 @@ func durability(c *config.Config) string {
 }
 
 // serve runs a broker until ctx ends or the broker fails.
-func serve(ctx context.Context, o server.Options) error {
+func serve(ctx context.Context, o node.Options) error {
 	began, c, logger := time.Now(), o.Config, o.Logger
 	logConfiguration(c, logger)
-	logger.Info(server.EffectiveConfig(c))
+	logger.Info(node.EffectiveConfig(c))
 	port, err := openAdmin(ctx, c, logger)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func serve(ctx context.Context, o server.Options) error {
 		defer port.Close()
 		o.Forming = port.SetForming
 	}
-	s, err := server.Open(ctx, o)
+	s, err := node.Open(ctx, o)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/broker/config"
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // startProgram starts a broker as a process and returns its log up to the line that has one of

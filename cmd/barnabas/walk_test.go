@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/walk"
+	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
 // asProgram makes the test's own binary the program.

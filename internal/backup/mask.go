@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 // MaskCount says in how many records of a topic a rule has found something that is not null.

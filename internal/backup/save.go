@@ -16,9 +16,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/platform"
 	"github.com/barnabas-broker/barnabas/internal/records"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/platform"
 )
 
 // SaveOptions are the options of [Save].

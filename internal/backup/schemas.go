@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/barnabas-broker/barnabas/broker/registry/serde"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 // Schema is one version of a subject in a schema registry.

@@ -13,7 +13,7 @@ import (
 )
 
 // A refused Envelope is sent again if the controller was not active. The command is never sent under the broker's principal
-// instead. tests/kraft has the Envelopes that a real controller accepts.
+// instead. tests/compat/kraft has the Envelopes that a real controller accepts.
 func TestRefusedEnvelopeFailsTheCommand(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 func TestMetaStoreSurvivesATornWrite(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 
+	"github.com/barnabas-broker/barnabas/internal/platform"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

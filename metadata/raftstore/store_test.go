@@ -331,7 +331,7 @@ func TestAKillWhileTheStoreIsMade(t *testing.T) {
 	}
 }
 
-// Found by tests/torture: raft-wal takes a segment that is missing, or whose beginning is
+// Found by tests/faults/torture: raft-wal takes a segment that is missing, or whose beginning is
 // zeroed, for one that a crash kept from being written.
 func TestALogThatHasBecomeShorterIsRefused(t *testing.T) {
 	for name, damage := range map[string]func(path string) error{
@@ -373,7 +373,7 @@ func TestALogThatHasBecomeShorterIsRefused(t *testing.T) {
 	}
 }
 
-// Found by tests/torture: if a log was not closed, raft-wal takes damaged entries at its end for ones that were never
+// Found by tests/faults/torture: if a log was not closed, raft-wal takes damaged entries at its end for ones that were never
 // written whole. The topic that was created last was gone without an error.
 func TestDamagedEntriesAfterAKillAreNotTakenForTornOnes(t *testing.T) {
 	dir := t.TempDir()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 // inputs are shapes of data: nothing, little, text, noise, long runs, and more than any

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
 // fuzzFamily feeds bodies of a family of APIs to Check, and those it accepts to kmsg,

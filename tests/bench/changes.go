@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/procfs"
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"

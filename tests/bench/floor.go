@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 func (b *bench) openFloor() error {

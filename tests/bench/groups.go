@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 

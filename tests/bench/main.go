@@ -27,7 +27,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 func main() {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/procfs"
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"golang.org/x/sys/unix"
 )
 

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/procfs"
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // The floor, and the floor in the page cache's best case; see tests/bench/floor.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 

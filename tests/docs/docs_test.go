@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
-	"github.com/barnabas-broker/barnabas/tests/tools"
-	"github.com/barnabas-broker/barnabas/tests/walk"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
 func TestTroubleshootingRunsAsWritten(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 var withDevCluster = flag.Bool("dev-cluster", false, "also run the test of make cluster")

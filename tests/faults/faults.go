@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/cluster"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
 )
 
 // fault is something that happens to a broker, or to the cluster.

@@ -36,9 +36,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/cluster"
-	"github.com/barnabas-broker/barnabas/tests/faults/ledger"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/ledger"
 )
 
 // settings are the flags.

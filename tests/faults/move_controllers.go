@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/cluster"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
 )
 
 // prepareMove sets what -move-controllers implies: our brokers under controllers of Apache Kafka.

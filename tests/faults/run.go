@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/cluster"
-	"github.com/barnabas-broker/barnabas/tests/faults/ledger"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/faults/internal/ledger"
 )
 
 // run leads a cluster through all faults.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 const partConfigs = "Configurations that barnabas cert writes, used by the clients they are for"

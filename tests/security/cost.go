@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/procfs"
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // cost measures what security costs a broker's processor: ten thousand ACLs under

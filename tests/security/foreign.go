@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // foreignWork is what a principal may not do with what is not its own, by raw requests on

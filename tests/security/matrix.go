@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // clientNames are the columns, and whether they belong to the sample.

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // rotation changes certificates, passwords and ACLs under load, and counts what should not

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 const partTests = "go test beside Apache Kafka, kcat and MIT's KDC"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 const partTools = "Commands for ACLs, users and tokens, with each mechanism"

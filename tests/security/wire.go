@@ -19,7 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/bench/replay"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 const patience = 20 * time.Second

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/tests/fuzzcost"
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // cases are pattern, replacement, text; what becomes of the text is Java's to say.

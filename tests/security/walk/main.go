@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/peers"
-	"github.com/barnabas-broker/barnabas/tests/walk"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
 // tools are the commands of the walk, by the classes of Apache Kafka 3.9.

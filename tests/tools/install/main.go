@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/barnabas-broker/barnabas/tests/tools"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 func main() {

@@ -1,0 +1,334 @@
+package admin
+
+import (
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// administrative is the set of APIs whose requests change the cluster.
+var administrative = map[int16]bool{
+	protocol.KeyCreateTopics: true, protocol.KeyDeleteTopics: true, protocol.KeyDeleteRecords: true, protocol.KeyCreateACLs: true,
+	protocol.KeyDeleteACLs: true, protocol.KeyAlterConfigs: true, protocol.KeyAlterReplicaLogDirs: true, protocol.KeyCreatePartitions: true,
+	protocol.KeyDeleteGroups: true, protocol.KeyElectLeaders: true, protocol.KeyIncrementalAlterConfigs: true,
+	protocol.KeyAlterPartitionReassignments: true, protocol.KeyOffsetDelete: true, protocol.KeyAlterClientQuotas: true,
+	protocol.KeyAlterUserSCRAMCredentials: true, protocol.KeyUpdateFeatures: true, protocol.KeyCreateDelegationToken: true,
+	protocol.KeyRenewDelegationToken: true, protocol.KeyExpireDelegationToken: true, protocol.KeyUnregisterBroker: true,
+	protocol.KeyUnregisterController: true, protocol.KeyRemoveRaftVoter: true, protocol.KeyAlterShareGroupOffsets: true,
+	protocol.KeyDeleteShareGroupOffsets: true,
+}
+
+// IsAdministrative reports whether requests of an API change the cluster.
+func IsAdministrative(key int16) bool { return administrative[key] }
+
+// isAdministrative reports whether a request changes the cluster on behalf of an administrator. WriteTxnMarkers counts
+// only if it does not come from another broker: brokers send it whenever a producer ends a transaction.
+func (h *Handlers) isAdministrative(r *network.Request) bool {
+	return administrative[r.Key] || r.Key == protocol.KeyWriteTxnMarkers && !h.isPeer(r)
+}
+
+// isPeer reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by
+// listener and client id, so an administrator with ClusterAction could pose as a broker.
+func (h *Handlers) isPeer(r *network.Request) bool {
+	if h.ByProof {
+		return r.Session.Principal == request.NodePrincipal && r.Session.TokenID == ""
+	}
+	l := h.Config().Broker().Listeners.InterBroker()
+	name, ok := strings.CutPrefix(r.ClientID, "broker-")
+	if !ok || l == nil || r.Session.Listener.Name() != l.Name {
+		return false
+	}
+	id, err := strconv.ParseInt(strings.TrimSuffix(name, "-txn-marker-sender"), 10, 32) // Apache's brokers add this suffix
+	return err == nil && int32(id) != h.NodeID && h.Image().Broker(int32(id)) != nil &&
+		h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.ClusterAction, acl.Cluster()).Allowed
+}
+
+// hasNoRight reports whether the client lacks every right with which a request of this API could change something.
+func (h *Handlers) hasNoRight(r *network.Request) bool {
+	switch r.Key {
+	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
+		return !h.opts.Tokens.Enabled() || !mayUseTokens(r) // a client needs no ACL for its own tokens
+	}
+	for _, right := range h.Rights[r.Key] {
+		switch op := right.Operation; {
+		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
+			// Ignore these rights: none of them alone lets a client change anything.
+		case right.Resource == acl.ClusterResource:
+			if h.Decide(r, op, acl.Cluster()).Allowed {
+				return false
+			}
+		case h.ACLs != nil && h.ACLs.Options().AllowEveryoneIfNoACLFound, h.DecideAny(r, op, right.Resource).Allowed:
+			return false
+		}
+	}
+	return true
+}
+
+// AuditBegin records an administrative request before it is carried out, if barnabas.audit.fail.closed is set. If it
+// returns an error, the request must not be carried out.
+func (h *Handlers) AuditBegin(r *network.Request) error {
+	if !h.Audit.FailClosed() || !h.isAdministrative(r) {
+		return nil
+	}
+	e := request.Event(r, audit.Administration, audit.Begun)
+	e.Changes, e.NoRight = changesOf(r.Msg), h.hasNoRight(r)
+	return h.Audit.Record(e)
+}
+
+// AuditEnd records the outcome of an administrative request.
+func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
+	if !h.Audit.Enabled() || !h.isAdministrative(r) {
+		return
+	}
+	e := request.Event(r, audit.Administration, audit.Succeeded)
+	e.Changes = changesOf(r.Msg)
+	codes := map[protocol.ErrorCode]int{}
+	parts := countCodes(reflect.ValueOf(resp), codes)
+	denied := codes[protocol.ErrTopicAuthorizationFailed] + codes[protocol.ErrGroupAuthorizationFailed] + codes[protocol.ErrClusterAuthorizationFailed] +
+		codes[protocol.ErrDelegationTokenAuthorizationFailed]
+	if parts > 0 && parts == denied {
+		return // each refusal has its own event, and repeated refusals must not fill the disk
+	}
+	if failed := parts - codes[protocol.None]; failed > 0 {
+		e.Outcome = audit.Failed
+		e.Reason = fmt.Sprintf("%d of %d parts failed", failed, parts)
+		for code := protocol.ErrorCode(-1); code < 200; code++ {
+			if codes[code] > 0 && code != protocol.None {
+				e.Reason += fmt.Sprintf(", %d with %s", codes[code], code.Error())
+			}
+		}
+	}
+	// Events with NoRight may be dropped by the rate limit, so set it only if the answer also shows that nothing changed.
+	// The rights alone do not prove that, because the request may just have removed its own client's rights.
+	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.hasNoRight(r)
+	h.Audit.Note(e)
+}
+
+// countCodes counts the error codes in all parts of an answer.
+func countCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			parts = countCodes(v.Elem(), codes)
+		}
+	case reflect.Slice:
+		for i := range v.Len() {
+			parts += countCodes(v.Index(i), codes)
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if v.Type().Field(i).Name == "ErrorCode" {
+				codes[protocol.ErrorCode(v.Field(i).Int())]++
+				parts++
+				continue
+			}
+			parts += countCodes(v.Field(i), codes)
+		}
+	}
+	return parts
+}
+
+const redacted = "[redacted]"
+
+// changesOf returns the changes that an administrative request asks for. It copies only the fields listed here, so that no
+// secret gets into an audit event. For a credential it omits the salt and the password. For a setting it includes the value
+// only if the key is known not to hold a secret.
+func changesOf(msg kmsg.Request) []audit.Change {
+	var changes []audit.Change
+	prefix := ""
+	if onlyValidates(msg) {
+		prefix = "validate only: "
+	}
+	add := func(resource, what string) {
+		changes = append(changes, audit.Change{Resource: resource, What: prefix + what})
+	}
+	switch req := msg.(type) {
+	case *kmsg.AlterReplicaLogDirsRequest:
+		for _, d := range req.Dirs {
+			what := fmt.Sprintf("move to %.200s", d.Dir) // truncated, because each change repeats it
+			for _, t := range d.Topics {
+				for _, p := range t.Partitions {
+					add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), what)
+				}
+			}
+		}
+	case *kmsg.UnregisterBrokerRequest:
+		add(fmt.Sprint("Broker:", req.BrokerID), "unregister")
+	case *kmsg.UnregisterControllerRequest:
+		add(fmt.Sprint("Controller:", req.ControllerID), "unregister")
+	case *kmsg.RemoveRaftVoterRequest:
+		add(fmt.Sprint("Controller:", req.VoterID), "remove from the voters")
+	case *kmsg.CreateTopicsRequest:
+		for _, t := range req.Topics {
+			add("Topic:"+t.Topic, "create, partitions="+strconv.Itoa(int(t.NumPartitions)))
+			for _, c := range t.Configs {
+				add("Topic:"+t.Topic, "set "+settingText(kmsg.ConfigResourceTypeTopic, c.Name, c.Value))
+			}
+		}
+	case *kmsg.DeleteTopicsRequest:
+		for _, t := range topicsToDelete(req) {
+			name := deref(t.Topic)
+			if t.Topic == nil {
+				name = protocol.UUID(t.TopicID).String()
+			}
+			add("Topic:"+name, "delete")
+		}
+	case *kmsg.CreatePartitionsRequest:
+		for _, t := range req.Topics {
+			add("Topic:"+t.Topic, "partitions="+strconv.Itoa(int(t.Count)))
+		}
+	case *kmsg.DeleteRecordsRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p.Partition), fmt.Sprintf("delete records before offset %d", p.Offset))
+			}
+		}
+	case *kmsg.AlterConfigsRequest:
+		for _, res := range req.Resources {
+			add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "replace settings")
+			for _, c := range res.Configs {
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "set "+settingText(res.ResourceType, c.Name, c.Value))
+			}
+		}
+	case *kmsg.IncrementalAlterConfigsRequest:
+		for _, res := range req.Resources {
+			for _, c := range res.Configs {
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), fmt.Sprintf("%v %s", c.Op, settingText(res.ResourceType, c.Name, c.Value)))
+			}
+		}
+	case *kmsg.CreateACLsRequest:
+		for i := range req.Creations {
+			c := &req.Creations[i]
+			add(fmt.Sprintf("%v:%v:%s", c.ResourceType, c.ResourcePatternType, c.ResourceName),
+				fmt.Sprintf("create ACL: %v %s %v from %s", c.PermissionType, c.Principal, c.Operation, c.Host))
+		}
+	case *kmsg.DeleteACLsRequest:
+		for i := range req.Filters {
+			f := &req.Filters[i]
+			add(fmt.Sprintf("%v:%v:%s", f.ResourceType, f.ResourcePatternType, orAny(f.ResourceName)),
+				fmt.Sprintf("delete ACLs: %v %s %v from %s", f.PermissionType, orAny(f.Principal), f.Operation, orAny(f.Host)))
+		}
+	case *kmsg.AlterUserSCRAMCredentialsRequest:
+		for _, d := range req.Deletions {
+			add("User:"+d.Name, fmt.Sprintf("delete SCRAM credential of mechanism %d", d.Mechanism))
+		}
+		for _, u := range req.Upsertions {
+			add("User:"+u.Name, fmt.Sprintf("set SCRAM credential of mechanism %d, iterations=%d", u.Mechanism, u.Iterations))
+		}
+	case *kmsg.CreateDelegationTokenRequest:
+		owner := "oneself"
+		if name := deref(req.OwnerPrincipalName); name != "" {
+			owner = deref(req.OwnerPrincipalType) + ":" + name
+		}
+		add("DelegationToken", fmt.Sprintf("create for %s, max.lifetime.ms=%d", owner, req.MaxLifetimeMillis))
+	case *kmsg.RenewDelegationTokenRequest: // the token is not named: the request identifies it only by its secret HMAC
+		add("DelegationToken", fmt.Sprintf("renew for %d ms", req.RenewTimeMillis))
+	case *kmsg.ExpireDelegationTokenRequest:
+		add("DelegationToken", fmt.Sprintf("expire in %d ms", req.ExpiryPeriodMillis))
+	case *kmsg.AlterClientQuotasRequest:
+		for _, e := range req.Entries {
+			var parts []string
+			for _, part := range e.Entity {
+				name := "<default>"
+				if part.Name != nil {
+					name = *part.Name
+				}
+				parts = append(parts, part.Type+"="+name)
+			}
+			entity := fmt.Sprintf("Quota:%.1000s", strings.Join(parts, ",")) // truncated, because each change repeats it
+			for _, op := range e.Ops {
+				what := fmt.Sprintf("%s=%v", op.Key, op.Value)
+				if op.Remove {
+					what = "remove " + op.Key
+				}
+				add(entity, what)
+			}
+		}
+	case *kmsg.WriteTxnMarkersRequest:
+		for _, m := range req.Markers {
+			what := "abort"
+			if m.Committed {
+				what = "commit"
+			}
+			for _, t := range m.Topics {
+				for _, p := range t.Partitions {
+					add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("%s the transaction of producer %d, epoch %d", what, m.ProducerID, m.ProducerEpoch))
+				}
+			}
+		}
+	case *kmsg.DeleteGroupsRequest:
+		for _, g := range req.Groups {
+			add("Group:"+g, "delete")
+		}
+	case *kmsg.OffsetDeleteRequest:
+		for _, t := range req.Topics {
+			add("Group:"+req.Group, "delete offsets of "+t.Topic)
+		}
+	case *kmsg.AlterShareGroupOffsetsRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add("Group:"+req.GroupID, fmt.Sprintf("set offset of %s-%d to %d", t.Topic, p.Partition, p.StartOffset))
+			}
+		}
+	case *kmsg.DeleteShareGroupOffsetsRequest:
+		for _, t := range req.Topics {
+			add("Group:"+req.GroupID, "delete offsets of "+t.Topic)
+		}
+	case *kmsg.UpdateFeaturesRequest:
+		for _, f := range req.FeatureUpdates {
+			add("Feature:"+f.Feature, "level="+strconv.Itoa(int(f.MaxVersionLevel)))
+		}
+	case *kmsg.AlterPartitionAssignmentsRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p.Partition), fmt.Sprintf("reassign to %v", p.Replicas))
+			}
+		}
+	case *kmsg.ElectLeadersRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("elect leader, type %d", req.ElectionType))
+			}
+		}
+	}
+	return changes
+}
+
+// onlyValidates reports whether the request has the field ValidateOnly, and that is set.
+func onlyValidates(msg kmsg.Request) bool {
+	if msg == nil {
+		return false
+	}
+	field := reflect.ValueOf(msg).Elem().FieldByName("ValidateOnly")
+	return field.IsValid() && field.Bool()
+}
+
+func orAny(s *string) string {
+	if s == nil {
+		return "*any*"
+	}
+	return *s
+}
+
+// settingText returns key=value. It hides the value if it could be a secret.
+func settingText(t kmsg.ConfigResourceType, name string, value *string) string {
+	scope := config.ScopeTopic
+	if t != kmsg.ConfigResourceTypeTopic {
+		scope = config.ScopeBroker
+	}
+	for _, k := range config.Keys(scope) {
+		if k.Name == name && !k.Sensitive() {
+			return name + "=" + config.HideURLSecrets(deref(value))
+		}
+	}
+	return name + "=" + redacted
+}

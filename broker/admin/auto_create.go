@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// autoCreateTimeout bounds the creation of topics on demand.
+const autoCreateTimeout = 30 * time.Second
+
+// autoCreate creates topics with the broker's defaults, and internal topics with Kafka's settings for
+// them. It returns the error codes of topics that it could not create. A topic that another client
+// created at the same time is no error.
+func (h *Handlers) autoCreate(ctx context.Context, names []string) map[string]protocol.ErrorCode {
+	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
+	defer cancel()
+	c := metadata.CreateTopics{OnDemand: true}
+	seen := map[string]bool{}
+	for _, name := range names {
+		if !seen[name] {
+			seen[name] = true
+			c.Topics = append(c.Topics, h.newTopic(name))
+		}
+	}
+	failed := map[string]protocol.ErrorCode{}
+	results, err := h.Metadata.CreateTopics(ctx, c)
+	if err != nil {
+		h.Logger.Warn("cannot create topics on demand", "err", err)
+		for _, name := range names {
+			failed[name] = protocol.ErrLeaderNotAvailable
+		}
+		return failed
+	}
+	for _, res := range results {
+		switch code := request.CodeOf(res.Err); code {
+		case protocol.None, protocol.ErrTopicAlreadyExists:
+		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed:
+			failed[res.Name] = code
+		default:
+			h.Logger.Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)
+			failed[res.Name] = protocol.ErrLeaderNotAvailable
+		}
+	}
+	return failed
+}
+
+// newTopic returns the partitions, replicas and settings of a topic that is created on demand.
+func (h *Handlers) newTopic(name string) metadata.NewTopic {
+	c := h.Config().Broker()
+	key, factor := replicationSetting(c, name)
+	if key != "" && h.staysAlone(key) {
+		factor = 1
+	}
+	entry := func(key, value string) metadata.ConfigEntry { return metadata.ConfigEntry{Name: key, Value: &value} }
+	switch name {
+	case metadata.OffsetsTopic:
+		return metadata.NewTopic{Name: name, Partitions: c.Group.OffsetsTopicPartitions, ReplicationFactor: factor,
+			Configs: []metadata.ConfigEntry{
+				entry("cleanup.policy", "compact"), entry("compression.type", "producer"),
+				entry("segment.bytes", strconv.Itoa(int(c.Group.OffsetsTopicSegmentBytes))),
+			}}
+	case metadata.TransactionStateTopic:
+		return metadata.NewTopic{Name: name, Partitions: c.Transaction.StateLogPartitions, ReplicationFactor: factor,
+			Configs: []metadata.ConfigEntry{
+				entry("cleanup.policy", "compact"), entry("compression.type", "uncompressed"),
+				entry("segment.bytes", strconv.Itoa(int(c.Transaction.StateLogSegmentBytes))),
+				// Cap min.insync.replicas at the replication factor. A higher value would make all transactions fail.
+				entry("min.insync.replicas", strconv.Itoa(int(min(c.Transaction.StateLogMinISR, int32(factor))))), entry("unclean.leader.election.enable", "false"),
+			}}
+	case metadata.ShareStateTopic:
+		return metadata.NewTopic{Name: name, Partitions: c.ShareState.Partitions, ReplicationFactor: factor,
+			Configs: []metadata.ConfigEntry{
+				entry("cleanup.policy", "delete"), entry("compression.type", "producer"), entry("retention.ms", "-1"),
+				entry("segment.bytes", strconv.Itoa(int(c.ShareState.SegmentBytes))),
+				entry("min.insync.replicas", strconv.Itoa(int(min(c.ShareState.MinISR, int32(factor))))),
+			}}
+	case metadata.SchemasTopic:
+		if len(c.HTTPListeners) > 0 { // without our own registry, _schemas is an ordinary topic that another registry may use
+			return metadata.NewTopic{Name: name, Partitions: 1, ReplicationFactor: factor, Configs: []metadata.ConfigEntry{entry("cleanup.policy", "compact")}}
+		}
+	}
+	// As in Apache Kafka 4, the controller's defaults (-1) apply only to what this broker does not set itself.
+	t := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1}
+	if h.Config().IsSet("num.partitions") {
+		t.Partitions = c.Topics.NumPartitions
+	}
+	if h.Config().IsSet("default.replication.factor") {
+		t.ReplicationFactor = c.Topics.DefaultReplicationFactor
+	}
+	return t
+}

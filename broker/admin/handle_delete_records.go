@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// HandleDeleteRecords, key 21, v0-v2 (KIP-107): raises the log start offset, and waits until all replicas on live brokers
+// have raised theirs. Needs Delete on each topic.
+func (h *Handlers) HandleDeleteRecords(r *network.Request) {
+	req := r.Msg.(*kmsg.DeleteRecordsRequest)
+	resp := kmsg.NewPtrDeleteRecordsResponse()
+	asked := lastAsked(func(yield func(protocol.TopicPartition, int64) bool) {
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				if !yield(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p.Offset) {
+					return
+				}
+			}
+		}
+	})
+	var deletions []*deletion
+	for t, topic := range asked {
+		out := kmsg.NewDeleteRecordsResponseTopic()
+		out.Topic, out.Partitions = topic.name, make([]kmsg.DeleteRecordsResponseTopicPartition, len(topic.partitions))
+		resp.Topics = append(resp.Topics, out)
+		for i, p := range topic.partitions {
+			out := &resp.Topics[t].Partitions[i]
+			out.Partition, out.LowWatermark = p.index, -1
+			d, err := h.deleteRecords(r, topic.name, p.index, p.value)
+			if err != nil {
+				out.ErrorCode = request.ErrorCode(err)
+				continue
+			}
+			d.out = out
+			deletions = append(deletions, d)
+		}
+	}
+	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	defer cancel()
+	h.awaitDeletions(ctx, deletions)
+	r.Reply(resp)
+}
+
+// deletion is a partition whose leader has deleted the records below offset. Its followers may not have deleted them yet.
+type deletion struct {
+	partition *replication.Partition
+	offset    int64
+	out       *kmsg.DeleteRecordsResponseTopicPartition
+}
+
+// deleteRecords deletes records of a partition that this broker leads.
+func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offset int64) (*deletion, error) {
+	if !h.Authorize(r, acl.Delete, acl.Topic(topic)) {
+		return nil, protocol.ErrTopicAuthorizationFailed
+	}
+	partition, err := h.Hosted(topic, n)
+	if err != nil {
+		return nil, err
+	}
+	if metadata.IsInternal(topic) {
+		return nil, protocol.ErrInvalidTopicException
+	}
+	l, _, err := partition.Leader(-1)
+	if err != nil {
+		return nil, err
+	}
+	if !l.Config().Delete {
+		return nil, protocol.ErrPolicyViolation
+	}
+	highWatermark := l.HighWatermark()
+	if offset < -1 || offset > highWatermark {
+		return nil, protocol.ErrOffsetOutOfRange
+	}
+	if offset == -1 {
+		offset = highWatermark
+	}
+	if _, err := l.DeleteRecordsTo(offset); err != nil {
+		return nil, err
+	}
+	partition.Wake() // waiting consumers may be below the new log start offset, and followers have to delete the records too
+	return &deletion{partition: partition, offset: offset}, nil
+}
+
+// awaitDeletions waits for the followers and fills in the answers.
+func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*deletion) {
+	changed := make(chan struct{}, 1)
+	for _, d := range deletions {
+		defer d.partition.WatchLowWatermark(func() {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		})()
+	}
+	for {
+		waiting := deletions[:0]
+		for _, d := range deletions {
+			if !h.isDeleted(d) {
+				waiting = append(waiting, d)
+			}
+		}
+		if deletions = waiting; len(deletions) == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// isDeleted reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
+// replicas have deleted the records, or if this broker can no longer find out, for example because it is no longer the
+// leader.
+func (h *Handlers) isDeleted(d *deletion) bool {
+	low, err := d.partition.LowWatermark()
+	if h.Replicas.Get(d.partition.Topic, d.partition.Partition) != d.partition {
+		err = protocol.ErrUnknownTopicOrPartition
+	}
+	switch {
+	case err != nil:
+		d.out.ErrorCode, d.out.LowWatermark = request.ErrorCode(err), -1
+	case low < d.offset && d.out.ErrorCode != 0:
+		return false
+	case low < d.offset:
+		// Prepare the answer for a timeout. As on Apache, it has the low watermark from the start of the wait.
+		d.out.ErrorCode, d.out.LowWatermark = int16(protocol.ErrRequestTimedOut), low
+		return false
+	default:
+		d.out.ErrorCode, d.out.LowWatermark = 0, low
+	}
+	return true
+}

@@ -1,0 +1,185 @@
+package admin
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// clusterMetadataTopic is the topic that DescribeQuorum requests name. This broker has no such topic.
+const clusterMetadataTopic = "__cluster_metadata"
+
+// HandleDescribeQuorum, key 55, v0-v2 (KIP-595, KIP-836, KIP-853): the nodes that keep the cluster's metadata. A request
+// has to name partition 0 of __cluster_metadata and nothing else. Needs Describe on the cluster.
+func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
+	req := r.Msg.(*kmsg.DescribeQuorumRequest)
+	resp := kmsg.NewPtrDescribeQuorumResponse()
+	resp.ErrorMessage = new(string)
+	if !h.Authorize(r, acl.Describe, acl.Cluster()) {
+		resp.ErrorCode, resp.ErrorMessage = request.Explain(protocol.ErrClusterAuthorizationFailed)
+		r.Reply(resp)
+		return
+	}
+	store, ok := h.Metadata.(metadata.QuorumStore)
+	if !ok {
+		resp.ErrorCode, resp.ErrorMessage = request.Explain(protocol.ErrUnsupportedVersion)
+		r.Reply(resp)
+		return
+	}
+	asksRight := len(req.Topics) == 1 && req.Topics[0].Topic == clusterMetadataTopic &&
+		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
+	for _, t := range req.Topics {
+		topic := kmsg.NewDescribeQuorumResponseTopic()
+		topic.Topic = t.Topic
+		for _, p := range t.Partitions {
+			out := kmsg.NewDescribeQuorumResponseTopicPartition()
+			out.Partition = p.Partition
+			if asksRight {
+				describeQuorum(&out, store.Quorum())
+			} else {
+				out.ErrorCode, out.ErrorMessage = request.Explain(protocol.ErrUnknownTopicOrPartition)
+			}
+			topic.Partitions = append(topic.Partitions, out)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+	if asksRight {
+		// Add the voters' addresses. Our voters do not replicate the metadata over Kafka's protocol, but their addresses
+		// still show an administrator which machines the voters run on.
+		addresses, name := store.ControllerAddresses(), h.Config().Broker().Metadata.ControllerListener
+		for _, v := range resp.Topics[0].Partitions[0].CurrentVoters {
+			node := kmsg.NewDescribeQuorumResponseNode()
+			node.NodeID = v.ReplicaID
+			if host, port, err := net.SplitHostPort(addresses[v.ReplicaID]); err == nil {
+				listener := kmsg.NewDescribeQuorumResponseNodeListener()
+				number, _ := strconv.ParseUint(port, 10, 16)
+				listener.Name, listener.Host, listener.Port = name, host, uint16(number)
+				node.Listeners = append(node.Listeners, listener)
+			}
+			resp.Nodes = append(resp.Nodes, node)
+		}
+	}
+	r.Reply(resp)
+}
+
+// describeQuorum fills in the answer for the partition of __cluster_metadata.
+func describeQuorum(out *kmsg.DescribeQuorumResponseTopicPartition, q metadata.Quorum) {
+	out.ErrorMessage = new(string)
+	out.LeaderID, out.LeaderEpoch, out.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
+	replica := func(state metadata.QuorumReplica) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
+		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
+		s.ReplicaID, s.ReplicaDirectoryID, s.LogEndOffset = state.NodeID, state.DirectoryID, state.LogEndOffset
+		s.LastFetchTimestamp, s.LastCaughtUpTimestamp = state.LastFetch, state.LastCaughtUp
+		return s
+	}
+	for _, v := range q.Voters {
+		out.CurrentVoters = append(out.CurrentVoters, replica(v))
+	}
+	for _, o := range q.Observers {
+		out.Observers = append(out.Observers, replica(o))
+	}
+}
+
+// HandleUnregisterBroker, key 64, v0 (KIP-500): removes the registration of a broker that will not come back. Needs Alter on
+// the cluster. A broker refuses to remove itself. Apache allows that, which leaves a running broker that the cluster does
+// not know.
+func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
+	req := r.Msg.(*kmsg.UnregisterBrokerRequest)
+	resp := kmsg.NewPtrUnregisterBrokerResponse()
+	resp.ErrorMessage = new(string)
+	var err error
+	switch {
+	case !h.Authorize(r, acl.Alter, acl.Cluster()):
+		err = protocol.ErrClusterAuthorizationFailed
+	case req.BrokerID == h.NodeID:
+		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
+	default:
+		if err = h.Metadata.UnregisterBroker(commandContext(r), req.BrokerID); err == nil {
+			err = forgetDrained(r.Context(), h.Metadata, req.BrokerID)
+		}
+	}
+	if err != nil {
+		resp.ErrorCode = request.ErrorCode(err)
+		if message := request.MessageOf(err); message != nil {
+			resp.ErrorMessage = message
+		} else if request.CodeOf(err) == protocol.ErrClusterAuthorizationFailed {
+			resp.ErrorMessage = request.DefaultMessage(protocol.ErrClusterAuthorizationFailed)
+		}
+	}
+	r.Reply(resp)
+}
+
+// forgetDrained removes a broker from the list of drained brokers, which get no new replicas. The next broker with the same
+// id is a new one and must not start out drained.
+func forgetDrained(ctx context.Context, store metadata.Store, id int32) error {
+	if !slices.Contains(store.Image().DrainedBrokers(), id) {
+		return nil
+	}
+	value := strconv.Itoa(int(id))
+	results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+		Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+		Changes:  []metadata.ConfigChange{{Name: metadata.DrainedBrokersKey, Op: metadata.ConfigSubtract, Value: &value}},
+	}}})
+	if err == nil {
+		err = results[0].Err
+	}
+	return err
+}
+
+// HandleRemoveRaftVoter, key 81, v0 (KIP-853): removes a permanently stopped node from the voters of the metadata quorum.
+// Needs Alter on the cluster. A node that is running is not removed; Apache Kafka would turn it into an observer.
+func (h *Handlers) HandleRemoveRaftVoter(r *network.Request) {
+	req := r.Msg.(*kmsg.RemoveRaftVoterRequest)
+	resp := kmsg.NewPtrRemoveRaftVoterResponse()
+	store, isQuorum := h.Metadata.(metadata.QuorumStore)
+	clusterID := h.Image().ClusterID()
+	var err error
+	switch {
+	case !h.Authorize(r, acl.Alter, acl.Cluster()):
+		err = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", *request.DefaultMessage(protocol.ErrClusterAuthorizationFailed))
+	case !isQuorum:
+		err = protocol.Errorf(protocol.ErrUnsupportedVersion, "The metadata of this cluster is in ZooKeeper.")
+	case req.ClusterID != nil && *req.ClusterID != clusterID:
+		err = protocol.Errorf(protocol.ErrInconsistentClusterID, "The given id %q doesn't match the cluster id %q", *req.ClusterID, clusterID)
+	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
+		err = protocol.Errorf(protocol.ErrInvalidRequest, "Remove voter request didn't include a valid voter")
+	default:
+		err = store.RemoveVoter(commandContext(r), req.VoterID, req.VoterDirectoryID)
+	}
+	resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
+	r.Reply(resp)
+}
+
+// controllerRegistry is implemented by a store whose controllers register themselves, as those of Apache Kafka do.
+type controllerRegistry interface {
+	UnregisterController(ctx context.Context, id int32) error
+}
+
+// HandleUnregisterController, key 94, v0: removes the registration of a controller that will not come back. Needs Alter on
+// the cluster. Our own controllers do not register, so there is nothing to remove.
+func (h *Handlers) HandleUnregisterController(r *network.Request) {
+	req := r.Msg.(*kmsg.UnregisterControllerRequest)
+	resp := kmsg.NewPtrUnregisterControllerResponse()
+	registry, isRegistered := h.servingStore().(controllerRegistry)
+	var err error
+	switch {
+	case !h.Authorize(r, acl.Alter, acl.Cluster()):
+		err = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", *request.DefaultMessage(protocol.ErrClusterAuthorizationFailed))
+	case isRegistered:
+		err = registry.UnregisterController(commandContext(r), req.ControllerID)
+	case req.ControllerID == h.Image().ControllerID():
+		err = protocol.Errorf(protocol.ErrInvalidRequest, "Controller %d is the active controller.", req.ControllerID)
+	default:
+		err = protocol.Errorf(protocol.ErrControllerIDNotRegistered, "Controller ID %d is not currently registered.", req.ControllerID)
+	}
+	resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
+	r.Reply(resp)
+}

@@ -1,0 +1,327 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// commandContext returns the context for the metadata commands that a request asks for.
+func commandContext(r *network.Request) context.Context { return request.OnBehalfOf(r.Context(), r) }
+
+// withTimeout is like commandContext, with the timeout that the client has set.
+func (h *Handlers) withTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
+}
+
+// HandleCreateTopics, key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster
+// or on each topic, and DescribeConfigs on a topic for its settings to be shown.
+func (h *Handlers) HandleCreateTopics(r *network.Request) {
+	req := r.Msg.(*kmsg.CreateTopicsRequest)
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
+	c := metadata.CreateTopics{ValidateOnly: req.ValidateOnly}
+	names := map[string]int{}
+	for _, t := range req.Topics {
+		names[t.Topic]++
+	}
+	var refused []kmsg.CreateTopicsResponseTopic
+	spent := map[string]int{} // partitions charged to the quota, by topic
+	for _, t := range req.Topics {
+		refuse := func(code protocol.ErrorCode, message string) {
+			out := newCreatedTopic(t.Topic)
+			out.ErrorCode, out.ErrorMessage = int16(code), &message
+			refused = append(refused, out)
+		}
+		switch {
+		case t.Topic == "__cluster_metadata":
+			if names[t.Topic]--; names[t.Topic] > 0 {
+				continue // a repeated name gets only one entry in the answer
+			}
+			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
+		case names[t.Topic] > 1:
+			c.Topics = append(c.Topics, newTopicOf(t)) // the store returns one error for all duplicates
+		case (!onCluster || h.IsProtected(t.Topic)) && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
+			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
+		default:
+			n := newTopicOf(t)
+			if h.Image().Topic(t.Topic) == nil { // only a topic that does not exist yet counts against the quota
+				if err := h.mutateBy(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
+					refuse(request.CodeOf(err), *request.MessageOf(err))
+					continue
+				}
+				spent[t.Topic] = h.PartitionsOf(&n)
+			}
+			c.Topics = append(c.Topics, n)
+		}
+	}
+	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	defer cancel()
+	results, err := h.Metadata.CreateTopics(ctx, c)
+	if err != nil {
+		results, spent = nil, nil // the store may still create the topics, so do not refund the quota
+		for _, t := range c.Topics {
+			results = append(results, metadata.CreateTopicResult{Name: t.Name, Err: err})
+		}
+	}
+	unmade := 0
+	for i := range results {
+		resp.Topics = append(resp.Topics, h.createdTopic(r, &results[i]))
+		if results[i].Err != nil {
+			unmade += spent[results[i].Name]
+		}
+	}
+	if !req.ValidateOnly {
+		request.Unmutate(r, unmade)
+	}
+	resp.Topics = append(resp.Topics, refused...)
+	r.Reply(resp)
+}
+
+func newTopicOf(t kmsg.CreateTopicsRequestTopic) metadata.NewTopic {
+	n := metadata.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor}
+	for _, a := range t.ReplicaAssignment {
+		n.Assignments = append(n.Assignments, metadata.ReplicaAssignment{Partition: a.Partition, Brokers: a.Replicas})
+	}
+	for _, c := range t.Configs {
+		n.Configs = append(n.Configs, metadata.ConfigEntry{Name: c.Name, Value: c.Value})
+	}
+	return n
+}
+
+func newCreatedTopic(name string) kmsg.CreateTopicsResponseTopic {
+	out := kmsg.NewCreateTopicsResponseTopic()
+	out.Topic, out.NumPartitions, out.ReplicationFactor = name, -1, -1
+	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
+	return out
+}
+
+// topicConfigMemory is about how many bytes a topic setting takes in a response, as a struct and encoded.
+const topicConfigMemory = 160
+
+func (h *Handlers) createdTopic(r *network.Request, res *metadata.CreateTopicResult) kmsg.CreateTopicsResponseTopic {
+	out := newCreatedTopic(res.Name)
+	if res.Err != nil {
+		out.ErrorCode, out.ErrorMessage = request.ErrorCode(res.Err), request.MessageOf(res.Err)
+		return out
+	}
+	out.TopicID = res.ID
+	if !h.Authorize(r, acl.DescribeConfigs, acl.Topic(res.Name)) {
+		out.ConfigErrorCode = int16(protocol.ErrTopicAuthorizationFailed)
+		return out
+	}
+	out.NumPartitions, out.ReplicationFactor = res.Partitions, res.ReplicationFactor
+	if !r.Charge(0) {
+		out.ConfigErrorCode = request.ErrorCode(network.ErrResponseTooLarge) // the topic has been created nevertheless
+		return out
+	}
+	for _, e := range h.Config().DescribeTopic(res.Configs, nil) {
+		c := kmsg.NewCreateTopicsResponseTopicConfig()
+		c.Name, c.Value, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.Value, e.ReadOnly, int8(e.Source), e.IsSensitive
+		out.Configs = append(out.Configs, c)
+		r.Charge(topicConfigMemory)
+	}
+	return out
+}
+
+// HandleDeleteTopics, key 20, v0-v6 (KIP-4, KIP-516). Needs Delete on the cluster, or
+// Describe and Delete on each topic.
+func (h *Handlers) HandleDeleteTopics(r *network.Request) {
+	req := r.Msg.(*kmsg.DeleteTopicsRequest)
+	resp := kmsg.NewPtrDeleteTopicsResponse()
+	if !h.Config().Broker().Topics.DeleteEnable {
+		h.refuseDeletion(r, req, resp)
+		return
+	}
+	image := h.Image()
+	all := !h.Decide(r, acl.Delete, acl.Cluster()).Refused()
+	needsACL := func(topic string) bool { return !all || h.IsProtected(topic) }
+	add := func(name *string, id protocol.UUID, err error) {
+		out := kmsg.NewDeleteTopicsResponseTopic()
+		out.Topic, out.TopicID, out.ErrorCode = name, id, request.ErrorCode(err)
+		out.ErrorMessage = request.MessageOf(err)
+		if code := request.CodeOf(err); out.ErrorMessage == nil && code != protocol.None && code != protocol.ErrRequestTimedOut && r.Version >= 5 {
+			out.ErrorMessage = request.DefaultMessage(code)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	var refs []metadata.TopicRef
+	asked := topicsToDelete(req)
+	named := map[metadata.TopicRef]int{}
+	for _, t := range asked {
+		if (t.Topic == nil) != (t.TopicID == [16]byte{}) {
+			named[topicRef(&t)]++
+		}
+	}
+	for _, t := range asked {
+		// A topic that is named more than once gets one error and is not deleted.
+		if n := named[topicRef(&t)]; n < 0 {
+			continue
+		} else if n > 1 {
+			named[topicRef(&t)] = -1
+			what := "id"
+			if t.Topic != nil {
+				what = "name"
+			}
+			add(t.Topic, t.TopicID, protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate topic %s.", what))
+			continue
+		}
+		switch {
+		case t.Topic != nil && t.TopicID != [16]byte{}:
+			add(t.Topic, t.TopicID, protocol.Errorf(protocol.ErrInvalidRequest, "You may not specify both topic name and topic id."))
+		case t.Topic == nil && t.TopicID == [16]byte{}:
+			add(nil, t.TopicID, protocol.Errorf(protocol.ErrInvalidRequest, "Neither topic name nor id were specified."))
+		case t.Topic == nil:
+			topic := image.TopicByID(t.TopicID)
+			switch {
+			case topic == nil:
+				add(nil, t.TopicID, protocol.ErrUnknownTopicID)
+			case !all && !h.Authorize(r, acl.Describe, acl.Topic(topic.Name)):
+				add(nil, t.TopicID, protocol.ErrTopicAuthorizationFailed)
+			case needsACL(topic.Name) && !h.Authorize(r, acl.Delete, acl.Topic(topic.Name)):
+				add(&topic.Name, t.TopicID, protocol.ErrTopicAuthorizationFailed)
+			default:
+				if err := request.Mutate(r, request.StrictDeleteTopics, len(topic.Partitions)); err != nil {
+					add(&topic.Name, t.TopicID, err)
+					continue
+				}
+				refs = append(refs, metadata.TopicRef{ID: t.TopicID})
+			}
+		default:
+			name := *t.Topic
+			switch {
+			case !all && !h.Authorize(r, acl.Describe, acl.Topic(name)):
+				add(t.Topic, t.TopicID, protocol.ErrTopicAuthorizationFailed)
+			case name == "":
+				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
+			case image.Topic(name) == nil && needsACL(name) && !h.Decide(r, acl.Delete, acl.Topic(name)).Allowed:
+				// The topic does not exist, and the client would not be allowed to delete it. Do not pass it to the store:
+				// if another client has just created the topic, the store would delete it without authorization.
+				add(t.Topic, t.TopicID, protocol.ErrUnknownTopicOrPartition)
+			case image.Topic(name) == nil:
+				refs = append(refs, metadata.TopicRef{Name: name})
+			case needsACL(name) && !h.Authorize(r, acl.Delete, acl.Topic(name)):
+				add(t.Topic, protocol.UUID{}, protocol.ErrTopicAuthorizationFailed)
+			default:
+				if err := request.Mutate(r, request.StrictDeleteTopics, len(image.Topic(name).Partitions)); err != nil {
+					add(t.Topic, image.Topic(name).GivenID(), err)
+					continue
+				}
+				refs = append(refs, metadata.TopicRef{Name: name})
+			}
+		}
+	}
+	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	defer cancel()
+	results, err := h.Metadata.DeleteTopics(ctx, refs)
+	if err != nil {
+		for _, ref := range refs {
+			add(optional(ref.Name), ref.ID, err)
+		}
+	}
+	for _, res := range results {
+		add(optional(res.Name), res.ID, res.Err)
+	}
+	r.Reply(resp)
+}
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+// topicRef returns the name or the id by which a request names a topic.
+func topicRef(t *kmsg.DeleteTopicsRequestTopic) metadata.TopicRef {
+	if t.Topic != nil {
+		return metadata.TopicRef{Name: *t.Topic}
+	}
+	return metadata.TopicRef{ID: t.TopicID}
+}
+
+// topicsToDelete returns the topics of the request in the format of v6. Earlier versions carry only names.
+func topicsToDelete(req *kmsg.DeleteTopicsRequest) []kmsg.DeleteTopicsRequestTopic {
+	if req.Version >= 6 {
+		return req.Topics
+	}
+	topics := make([]kmsg.DeleteTopicsRequestTopic, len(req.TopicNames))
+	for i := range req.TopicNames {
+		topics[i].Topic = &req.TopicNames[i]
+	}
+	return topics
+}
+
+func (h *Handlers) refuseDeletion(r *network.Request, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+	code := protocol.ErrTopicDeletionDisabled
+	if r.Version < 3 {
+		code = protocol.ErrInvalidRequest
+	}
+	for _, t := range topicsToDelete(req) {
+		out := kmsg.NewDeleteTopicsResponseTopic()
+		out.Topic, out.TopicID, out.ErrorCode = t.Topic, t.TopicID, int16(code)
+		out.ErrorMessage = request.DefaultMessage(code)
+		resp.Topics = append(resp.Topics, out)
+	}
+	r.Reply(resp)
+}
+
+// HandleCreatePartitions, key 37, v0-v3 (KIP-195, KIP-599). Needs Alter on each topic.
+func (h *Handlers) HandleCreatePartitions(r *network.Request) {
+	req := r.Msg.(*kmsg.CreatePartitionsRequest)
+	resp := kmsg.NewPtrCreatePartitionsResponse()
+	c := metadata.CreatePartitions{ValidateOnly: req.ValidateOnly}
+	spent := map[string]int{} // partitions charged to the quota, by topic
+	add := func(topic string, err error) {
+		out := kmsg.NewCreatePartitionsResponseTopic()
+		out.Topic, out.ErrorCode, out.ErrorMessage = topic, request.ErrorCode(err), request.MessageOf(err)
+		resp.Topics = append(resp.Topics, out)
+	}
+	for _, t := range req.Topics {
+		if !h.Authorize(r, acl.Alter, acl.Topic(t.Topic)) {
+			add(t.Topic, protocol.ErrTopicAuthorizationFailed)
+			continue
+		}
+		n := metadata.NewPartitions{Topic: t.Topic, Count: t.Count}
+		if t.Assignment != nil {
+			n.Assignments = [][]int32{} // an empty list is different from null
+		}
+		for _, a := range t.Assignment {
+			n.Assignments = append(n.Assignments, a.Replicas)
+		}
+		if topic := h.Image().Topic(t.Topic); topic != nil {
+			more := max(0, int(t.Count)-len(topic.Partitions))
+			if err := h.mutateBy(r, request.StrictCreatePartitions, req.ValidateOnly, more); err != nil {
+				add(t.Topic, err)
+				continue
+			}
+			spent[t.Topic] += more
+		}
+		c.Topics = append(c.Topics, n)
+	}
+	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	defer cancel()
+	results, err := h.Metadata.CreatePartitions(ctx, c)
+	if err != nil {
+		for _, t := range c.Topics {
+			add(t.Topic, err)
+		}
+	}
+	unmade := 0
+	for _, res := range results {
+		add(res.Topic, res.Err)
+		if res.Err != nil {
+			unmade += spent[res.Topic]
+		}
+	}
+	if !req.ValidateOnly {
+		request.Unmutate(r, unmade)
+	}
+	r.Reply(resp)
+}

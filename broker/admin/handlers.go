@@ -1,0 +1,64 @@
+package admin
+
+import (
+	"context"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Options has what the handlers need in addition to a [request.Context].
+type Options struct {
+	Clustered bool // true unless this broker runs standalone
+	// Directed is true with ZooKeeper, where one broker is the controller and sends commands to the others.
+	Directed bool
+	Logs     *log.Manager
+	Loggers  *loggers.Registry
+	Tokens   *security.Tokens
+	// MoveReplica moves a replica of this broker to another data directory.
+	MoveReplica func(partition protocol.TopicPartition, dir string) error
+	// WaitLoaded blocks until the coordinator of an internal topic has loaded the partitions that this broker leads.
+	WaitLoaded func(ctx context.Context, topic string) error
+	// Reports returns the entries that DescribeConfigs adds to the settings of this broker if they are among the names.
+	Reports func(r *network.Request, names []string) []config.Entry
+}
+
+// Handlers serves the APIs of this package.
+type Handlers struct {
+	*request.Context
+	opts      Options
+	creations creations
+	tokenRoom tokenRoom
+	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
+}
+
+// New returns handlers.
+func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context: c, opts: opts} }
+
+// Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.
+func (h *Handlers) Wait() { h.wg.Wait() }
+
+// servingStore returns the store that serves now, for methods that only some stores have. A broker under Apache Kafka's
+// controllers changes its store when they are replaced.
+func (h *Handlers) servingStore() metadata.Store {
+	if s, ok := h.Metadata.(interface{ Current() metadata.QuorumStore }); ok {
+		return s.Current()
+	}
+	return h.Metadata
+}
+
+// controllerID returns the broker that clients should use as the controller. In a cluster where every broker can serve
+// controller requests, it returns this broker: the client has just reached it, whereas any other broker might be down.
+func (h *Handlers) controllerID(image *metadata.Image) int32 {
+	if h.opts.Clustered && !h.opts.Directed {
+		return h.NodeID
+	}
+	return image.ControllerID()
+}

@@ -1,0 +1,149 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// The topics of the coordinators are created when they are first needed. In a new cluster this may be before all brokers
+// have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), such a topic is created
+// only when there are enough brokers. A broker that will remain the only one does not wait; see staysAlone.
+
+// creations serializes the creation of internal topics.
+type creations struct {
+	mu      sync.Mutex
+	failing map[string]*request.RetryLog // rate-limits the warnings for each topic, because clients retry often
+	later   map[string]bool              // topics for which a createLater goroutine is waiting
+}
+
+// replicationSetting returns the name of the setting for the replication factor of an internal topic, and its value. For
+// other topics the name is empty, and the controller's default applies.
+func replicationSetting(c *config.Broker, topic string) (key string, factor int16) {
+	switch topic {
+	case metadata.OffsetsTopic:
+		return "offsets.topic.replication.factor", c.Group.OffsetsTopicReplicationFactor
+	case metadata.TransactionStateTopic:
+		return "transaction.state.log.replication.factor", c.Transaction.StateLogReplicationFactor
+	case metadata.ShareStateTopic:
+		return "share.coordinator.state.topic.replication.factor", c.ShareState.ReplicationFactor
+	case metadata.SchemasTopic:
+		if len(c.HTTPListeners) > 0 {
+			return "offsets.topic.replication.factor", c.Group.OffsetsTopicReplicationFactor
+		}
+	}
+	return "", -1
+}
+
+// staysAlone reports whether this broker is expected to remain the only one, so that an internal topic should be created
+// with one replica instead of waiting for more brokers. key names the setting for the topic's replication factor. A
+// standalone node always stays alone, because other nodes cannot join it. A node with a controller listener could be joined
+// by others. It is assumed to stay alone only if the metadata has no other node and the operator has not set key explicitly.
+func (h *Handlers) staysAlone(key string) bool {
+	if !h.opts.Clustered {
+		return true
+	}
+	store, ok := h.Metadata.(metadata.QuorumStore)
+	if !ok || h.Config().IsSet(key) || len(h.Image().Brokers()) > 1 {
+		return false
+	}
+	q := store.LocalQuorum()
+	return len(q.Observers) == 0 && len(q.Voters) == 1 && q.Voters[0].NodeID == h.NodeID
+}
+
+// EnsureTopic creates an internal topic if it does not exist, and waits until its coordinator serves it. If it fails, it
+// logs the reason, at most every ten seconds.
+func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
+	if h.Image().Topic(name) != nil {
+		return nil
+	}
+	h.creations.mu.Lock()
+	defer h.creations.mu.Unlock()
+	image := h.Image()
+	if image.Topic(name) != nil {
+		return nil
+	}
+	key, wanted := replicationSetting(h.Config().Broker(), name)
+	lowered := key != "" && wanted > 1 && h.staysAlone(key)
+	code := protocol.ErrInvalidReplicationFactor
+	if lowered || hostCount(image) >= int(wanted) {
+		code = h.autoCreate(ctx, []string{name})[name]
+	}
+	if code != protocol.None {
+		if h.creations.failing == nil {
+			h.creations.failing, h.creations.later = map[string]*request.RetryLog{}, map[string]bool{}
+		}
+		if h.creations.failing[name] == nil {
+			h.creations.failing[name] = &request.RetryLog{}
+		}
+		if h.creations.failing[name].IsDue() {
+			logger := h.Logger
+			if drained := image.DrainedBrokers(); code == protocol.ErrInvalidReplicationFactor && len(drained) > 0 {
+				logger = logger.With("drained", drained, "toUseDrained", metadata.UndrainCommand)
+			}
+			if code == protocol.ErrInvalidReplicationFactor && key != "" {
+				logger.Warn("An internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
+					"topic", name, "brokers", hostCount(image), key, wanted)
+			} else {
+				logger.Warn("Cannot create an internal topic", "topic", name, "err", code)
+			}
+		}
+		if key != "" {
+			if hostCount(image) < int(wanted) && !h.creations.later[name] {
+				h.creations.later[name] = true
+				h.wg.Go(func() { h.createLater(name, int(wanted)) })
+			}
+			return protocol.ErrCoordinatorNotAvailable
+		}
+		return code
+	}
+	if lowered {
+		h.Logger.Info("An internal topic has one replica, because this is the only broker. After adding brokers, add replicas with barnabas cluster reassign",
+			"topic", name, key, wanted)
+	}
+	// The partitions are empty, so the coordinator loads them at once. It is better to wait for that than to send an error:
+	// clients of OffsetFetch v0 do not know how to retry.
+	return h.opts.WaitLoaded(ctx, name)
+}
+
+// hostCount returns how many brokers can get replicas of a new topic.
+func hostCount(image *metadata.Image) int {
+	drained, count := image.DrainedBrokers(), 0
+	for _, b := range image.Brokers() {
+		if !slices.Contains(drained, b.ID) {
+			count++
+		}
+	}
+	return count
+}
+
+// createLater waits until there are enough brokers, and then creates an internal topic that a client has asked for.
+func (h *Handlers) createLater(name string, brokers int) {
+	enough := make(chan struct{}, 1)
+	look := func(_ *metadata.Delta, image *metadata.Image) {
+		if hostCount(image) >= brokers {
+			select {
+			case enough <- struct{}{}:
+			default:
+			}
+		}
+	}
+	cancel := h.Metadata.Subscribe(look)
+	select {
+	case <-enough:
+	case <-h.Done.Done():
+	}
+	cancel()
+	if h.Done.Err() != nil {
+		return
+	}
+	h.creations.mu.Lock()
+	h.creations.later[name] = false
+	h.creations.mu.Unlock()
+	h.EnsureTopic(h.Done, name)
+}

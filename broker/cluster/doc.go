@@ -1,4 +1,0 @@
-// Package cluster serves the APIs that describe and change the cluster: its topics and partitions,
-// brokers and quorum, settings, ACLs, quotas, users, delegation tokens and data directories. It also
-// creates internal topics, and records what administrators do.
-package cluster

@@ -1,9 +1,0 @@
-// Package incident logs what is wrong with a broker or its cluster, what the consequences are, and which command to run
-// next.
-//
-// Other packages log an event once, when it happens. An operator who comes an hour later reads only the end of the log.
-// So a [Watch] checks the state of the broker every few seconds, logs each incident when it begins, repeats the line
-// while the incident lasts, and logs its end. It changes nothing. docs/troubleshooting.md lists the lines.
-//
-// The watch also keeps the list of open incidents. Tools get it from a broker with [Ask].
-package incident

@@ -1,0 +1,44 @@
+package brokerclient
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Connection is a connection to another broker.
+type Connection struct {
+	*interbroker.Conn
+	timeout time.Duration // limit for one request, on top of a fetch's MaxWaitMillis
+}
+
+// Fetch implements replication.LeaderConnection.
+func (c Connection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(r.MaxWaitMillis)*time.Millisecond+c.timeout)
+	defer cancel()
+	if err := c.LowerVersion(r); err != nil {
+		return nil, err
+	}
+	// Older versions carry the follower's id in ReplicaID, and Apache Kafka rejects them if ReplicaState is set.
+	if r.Version < 15 {
+		r.ReplicaID, r.ReplicaState = r.ReplicaState.ID, kmsg.NewFetchRequestReplicaState()
+	}
+	response, err := c.RequestReusing(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return response.(*kmsg.FetchResponse), nil
+}
+
+// ListOffsets implements replication.LeaderConnection.
+func (c Connection) ListOffsets(ctx context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	response, err := c.Request(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return response.(*kmsg.ListOffsetsResponse), nil
+}

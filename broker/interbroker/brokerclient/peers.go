@@ -1,0 +1,95 @@
+package brokerclient
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Peers connects to the inter-broker listeners of the other brokers.
+type Peers struct {
+	*request.Context
+	secret *interbroker.Secret
+	dialer atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
+	wg     sync.WaitGroup                     // counts the goroutines of all Senders
+}
+
+// New returns Peers that cannot connect to other brokers until Configure is called. The argument secret is the cluster
+// secret, or nil.
+func New(c *request.Context, secret *interbroker.Secret) *Peers {
+	return &Peers{Context: c, secret: secret}
+}
+
+// Configure changes how this broker logs in to others from now on. If it returns an error, the old settings stay in force.
+func (p *Peers) Configure(c *config.Config) error {
+	l := c.Broker().Listeners.InterBroker()
+	if l == nil {
+		return nil
+	}
+	dialer, err := interbroker.NewDialer(c, l.Name, l.Protocol, p.secret)
+	if err == nil {
+		p.dialer.Store(dialer)
+	}
+	return err
+}
+
+// Dialer returns the dialer for connections to other brokers, with the settings now in force. It is nil if there can be no
+// other brokers.
+func (p *Peers) Dialer() *interbroker.Dialer { return p.dialer.Load() }
+
+// Exist reports whether there can be other brokers.
+func (p *Peers) Exist() bool { return p.dialer.Load() != nil }
+
+// Connect connects to the inter-broker listener of another broker.
+func (p *Peers) Connect(ctx context.Context, id int32) (Connection, error) {
+	return p.connect(ctx, id, (*interbroker.Dialer).Connect)
+}
+
+// ConnectFor connects to another broker in order to send requests on behalf of a client that has authenticated at this
+// broker.
+func (p *Peers) ConnectFor(ctx context.Context, id int32, who interbroker.Represented) (Connection, error) {
+	return p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
+		return d.ConnectFor(ctx, address, who)
+	})
+}
+
+// DialFor is like ConnectFor, but returns the raw connection for use by a Kafka client library.
+func (p *Peers) DialFor(ctx context.Context, id int32, who interbroker.Represented) (conn net.Conn, err error) {
+	_, err = p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
+		conn, err = d.DialFor(ctx, address, who)
+		return nil, err
+	})
+	return conn, err
+}
+
+func (p *Peers) connect(ctx context.Context, id int32, dial func(*interbroker.Dialer, context.Context, string) (*interbroker.Conn, error)) (Connection, error) {
+	peer, dialer := p.Image().Broker(id), p.dialer.Load()
+	if peer == nil || dialer == nil {
+		return Connection{}, protocol.ErrBrokerNotAvailable
+	}
+	c := p.Config().Broker()
+	listener := c.Listeners.InterBroker().Name
+	endpoint, ok := peer.Endpoint(listener)
+	if !ok {
+		return Connection{}, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", id, listener)
+	}
+	timeout := c.Replication.SocketTimeout
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := dial(dialer, ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
+	if err != nil {
+		return Connection{}, err
+	}
+	return Connection{conn, timeout}, nil
+}
+
+// Wait waits until all goroutines that send have ended. The caller closes the senders first.
+func (p *Peers) Wait() { p.wg.Wait() }

@@ -1,0 +1,77 @@
+package lifecycle
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+)
+
+const (
+	// stopRequestInterval is the pause between two requests for the permission to stop.
+	stopRequestInterval = 500 * time.Millisecond
+	// controllerSilenceLimit is how long a stopping broker keeps asking if no controller responds.
+	controllerSilenceLimit = 10 * time.Second
+)
+
+// awaitPermissionToStop delays this broker's shutdown until the controller allows it; see [controller.Controller.RequestStop].
+// Tools that replace brokers, such as Kubernetes, therefore never take away two that depend on each other, even if they do
+// not check the cluster. It gives up after barnabas.shutdown.wait.ms.
+func (n *Node) awaitPermissionToStop(ctx context.Context) {
+	limit := n.Config().Broker().Network.ShutdownWait
+	if limit <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	lastReason := ""
+	lastAnswer := time.Now()
+	for !n.hasPermissionToStop() {
+		reason, err := n.requestStop(ctx)
+		switch {
+		case err == nil && reason == "":
+			return
+		case err == nil:
+			if lastReason == "" {
+				n.Logger.Warn("delaying the shutdown: the cluster needs this broker", "reason", reason, "atMost", limit.String())
+			}
+			lastReason, lastAnswer = reason, time.Now()
+		case n.isLastAlive() || time.Since(lastAnswer) > controllerSilenceLimit:
+			// It is normal that no controller is left when a whole cluster is shut down. There is then no way to know whether
+			// the other brokers will return.
+			return
+		}
+		select {
+		case <-ctx.Done():
+			if lastReason != "" {
+				n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
+			}
+			return
+		case <-time.After(stopRequestInterval):
+		}
+	}
+}
+
+// hasPermissionToStop reports whether the metadata allows this broker to stop. When all brokers want to stop, the request of
+// the last one gets the permission for all.
+func (n *Node) hasPermissionToStop() bool {
+	self := n.Image().Broker(n.NodeID)
+	return self != nil && self.InControlledShutdown
+}
+
+// requestStop asks the controller once whether this broker may stop. It returns the reason to wait, or "" if it may.
+func (n *Node) requestStop(ctx context.Context) (waitReason string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
+	defer cancel()
+	result, err := n.heartbeat(ctx, func(h *metadata.BrokerHeartbeat) { h.AsksToStop = true })
+	if err != nil || result.MayStop || result.WaitReason != "" {
+		return result.WaitReason, err
+	}
+	// Apache Kafka's controllers, and ours of earlier versions, do not decide. The broker applies the controller's rule itself,
+	// to the image that the heartbeat has brought up to date. Two brokers that do so at the same moment can both stop.
+	image := n.Image()
+	return controller.ReasonToDelayStop(image, n.NodeID, nil, func(topic string) int {
+		return n.Config().TopicMinInsyncReplicas(image.Config(metadata.TopicResource, topic))
+	}), nil
+}

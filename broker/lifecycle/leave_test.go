@@ -1,0 +1,93 @@
+package lifecycle
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// imageOfThree returns the metadata of brokers 1 to 3 with one partition. The broker with the id away is fenced; 0 means none.
+func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Image {
+	topic := protocol.NewUUID()
+	records := []metadata.Record{&metadata.TopicRecord{Name: "orders", ID: topic}, &metadata.PartitionsRecord{TopicID: topic, Partitions: []*metadata.Partition{
+		{Replicas: replicas, ISR: isr, Leader: isr[0], Directories: make([]protocol.UUID, len(replicas))}}}}
+	for _, id := range []int32{1, 2, 3} {
+		records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: id, Fenced: id == away}})
+	}
+	draft := metadata.NewDraft(metadata.EmptyImage())
+	for _, r := range records {
+		if err := draft.Apply(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	image, _ := draft.Finish(1)
+	return image
+}
+
+// laggingStore is a store whose image is old until a heartbeat has been answered.
+type laggingStore struct {
+	fixedStore
+	current  *metadata.Image
+	failures int // how many heartbeats fail first, as during the election of a controller
+	answer   metadata.BrokerHeartbeatResult
+}
+
+func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
+	if s.failures--; s.failures >= 0 {
+		return metadata.BrokerHeartbeatResult{}, protocol.ErrRequestTimedOut
+	}
+	s.image = s.current
+	return s.answer, nil
+}
+
+// The broker follows the controller's decision. If there is none, it decides on current metadata and not on its old image,
+// because a broker that leads nothing stops without waiting for the others to learn of it.
+func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
+	c, err := config.Load(config.Options{Overrides: []string{"log.dirs=" + t.TempDir(), "min.insync.replicas=2", "barnabas.shutdown.wait.ms=60000"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: c.Broker().LogDirs, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close(context.Background())
+	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
+	defer replicas.Close()
+	var undecided metadata.BrokerHeartbeatResult
+	all := []int32{1, 2, 3}
+	inSync, oneAway := imageOfThree(t, all, all, 0), imageOfThree(t, all, []int32{1, 2}, 3)
+	for _, tt := range []struct {
+		name     string
+		current  *metadata.Image
+		failures int
+		answer   metadata.BrokerHeartbeatResult
+		want     time.Duration
+	}{
+		{"all are in sync", inSync, 0, undecided, 0},
+		{"one has stopped", oneAway, 0, undecided, time.Minute},
+		{"the active controller has stopped", oneAway, 3, undecided, time.Minute},
+		{"the controller allows it", oneAway, 0, metadata.BrokerHeartbeatResult{MayStop: true}, 0},
+		{"the controller refuses", inSync, 0, metadata.BrokerHeartbeatResult{WaitReason: "another broker is stopping"}, time.Minute},
+		{"no controller answers", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{fixedStore{image: inSync}, tt.current, tt.failures, tt.answer},
+				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
+			start := time.Now()
+			n.awaitPermissionToStop(t.Context())
+			if waited := time.Since(start); waited != tt.want {
+				t.Errorf("%s: the broker waited for %v, want %v", tt.name, waited, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,89 @@
+package lifecycle
+
+import (
+	"cmp"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Options of a Node.
+type Options struct {
+	Clustered bool // there may be other brokers
+	// Directed means that a controller sends commands to this broker, as in clusters on ZooKeeper.
+	Directed  bool
+	Logs      *log.Manager
+	Features  []metadata.FeatureRange    // supported by this broker
+	Endpoints func() []metadata.Endpoint // the advertised addresses
+	Ready     func() bool                // whether the broker serves clients
+}
+
+// Node is this broker as a member of the cluster.
+type Node struct {
+	*request.Context
+	opts          Options
+	moves         *dirMoves
+	incarnation   protocol.UUID
+	epoch         atomic.Int64 // epoch of the registration
+	wantsShutdown atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
+	// dirsAssigned is the last metadata image in which AssignDirs found every replica's directory recorded correctly. It is
+	// nil if AssignDirs has to check the replicas again, for example after one was moved.
+	dirsAssigned atomic.Pointer[metadata.Image]
+	wg           sync.WaitGroup
+}
+
+// New returns a node that is not registered yet.
+func New(c *request.Context, opts Options) *Node {
+	n := &Node{Context: c, opts: opts, incarnation: protocol.NewUUID()}
+	n.moves = newDirMoves(n, cmp.Or(c.Config().Broker().Replication.AlterLogDirsThreads, len(c.Config().Broker().LogDirs)))
+	return n
+}
+
+// MoveReplica moves a replica of this broker to another data directory (KIP-113).
+func (n *Node) MoveReplica(tp protocol.TopicPartition, dir string) error {
+	return n.moves.start(tp, dir)
+}
+
+// ResumeMoves restarts the moves that the previous process did not finish.
+func (n *Node) ResumeMoves() { n.moves.resume() }
+
+// StartWantedMoves begins the moves that were requested before this broker hosted the replicas. The broker calls it after
+// it has created replicas.
+func (n *Node) StartWantedMoves() { n.moves.startWanted() }
+
+// Wait waits until the goroutines of the node have ended. The caller cancels the context of the broker first.
+func (n *Node) Wait() { n.wg.Wait() }
+
+// MayBeInSync reports whether a broker may be in an ISR: it is unfenced, is not shutting down, and epoch is the epoch of
+// its current registration.
+func (n *Node) MayBeInSync(id int32, epoch int64) bool {
+	broker := n.Image().Broker(id)
+	return broker != nil && !broker.Fenced && !broker.InControlledShutdown && (broker.Epoch == epoch || broker.Epoch == metadata.UnknownEpoch)
+}
+
+// SetAsideStrays takes logs out of service if the metadata has no replica of their partition on this broker. It renames
+// them and keeps their files, which may be the last copy of the records.
+func (n *Node) SetAsideStrays(image *metadata.Image) {
+	var strays []*log.Log
+	for l := range n.opts.Logs.Logs() {
+		if p := image.Partition(l.Partition()); p == nil || !p.HasReplica(n.NodeID) {
+			strays = append(strays, l)
+		}
+	}
+	for _, l := range strays {
+		n.Logger.Warn("setting aside a log that the metadata does not know", "topic", l.Partition().Topic,
+			"partition", l.Partition().Partition, "dir", l.Dir())
+		if err := n.opts.Logs.MarkStray(l.Partition()); err != nil {
+			n.Logger.Error("cannot set a log aside", "dir", l.Dir(), "err", err)
+		}
+	}
+	// A start takes a partition that is in this checkpoint and has no log for a lost one, and keeps it offline. That would hit
+	// a new topic of the same name.
+	if len(strays) > 0 {
+		n.opts.Logs.RunWatermarkCheckpoint()
+	}
+}

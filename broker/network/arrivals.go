@@ -1,0 +1,170 @@
+package network
+
+import (
+	"encoding/binary"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// largeRequest is the largest request, in bytes, that reserves its memory from the pool for medium requests (mediumLane).
+const largeRequest = 1 << 20
+
+// maxArrival is how long a request that is still being received may hold its memory while other requests wait for memory. It
+// is shorter than the 10 seconds or more after which a client gives up on a request that the broker is not reading, and
+// retries.
+const maxArrival = 5 * time.Second
+
+// lane identifies one of the memory pools for requests that are still being received; see [arrivals].
+type lane int
+
+const (
+	mediumLane    lane = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
+	largeLane                 // larger requests
+	slowLane                  // requests that have taken longer than maxArrival
+	oversizedLane             // holds one slow request that is too large for its client's half of slowLane
+	lanes
+)
+
+// arrivals limits the memory of requests that do not fit their connection's buffer, from the moment that the buffer has to
+// grow until the handler returns.
+//
+// A request reserves its whole size at once, in mediumLane or largeLane, and is not read while it waits for that. It never
+// needs more, so half-received requests cannot deadlock. One client may use at most half of a lane: a request first reserves
+// from a per-client pool of that size, and only then from the lane. So what one client holds in a lane, together with what
+// it is queued for, is at most half of the lane, or a single request.
+//
+// A request that has held its memory for longer than maxArrival must give it up if another request is waiting. The slow
+// request moves to slowLane or oversizedLane, where it may stay for any time. If there is no room there, its connection is
+// closed. Nothing waits for these two lanes, and the requests in them are never displaced, so slow clients always make
+// progress.
+type arrivals struct {
+	pools   [lanes]*MemoryPool
+	limited bool         // the process has a memory limit
+	waiting atomic.Int32 // connections that are reserving memory
+}
+
+func newArrivals(processLimit int64) *arrivals {
+	a := &arrivals{limited: processLimit < math.MaxInt64}
+	for l, limit := range [lanes]int64{mediumLane: processLimit / 8, largeLane: processLimit / 4, slowLane: processLimit / 4} {
+		a.pools[l] = newMemoryPool(limit, 0)
+	}
+	return a
+}
+
+// arrival is the reservation of one connection.
+//
+// Invariant: while there is a reservation, Conn.buf holds nothing but the frame that it is for.
+//
+// Lock order: Server.mu, then mu, then MemoryPool.mu.
+type arrival struct {
+	mu    sync.Mutex
+	size  int64 // bytes, 0 if nothing is reserved; only the reading goroutine writes it, and reads it without mu
+	lane  lane
+	since int64 // Server.coarseNow when the memory was reserved
+}
+
+// keyEnd is how many bytes of a frame must have arrived before its API key is known.
+const keyEnd = 6
+
+// admitArrival waits until there is memory for the frame of size bytes that begins at c.start. At least keyEnd bytes of it
+// must have arrived. The wait is reported to the SASL state machine (c.gate), so that the frame is still served if the
+// client's session expires during the wait.
+func (c *Conn) admitArrival(size int) error {
+	s, l := c.server, largeLane
+	if size <= largeRequest {
+		l = mediumLane
+	}
+	if c.arrival.size > 0 || l == mediumLane && !s.arrivals.limited {
+		return nil
+	}
+	key := int16(binary.BigEndian.Uint16(c.buf[c.start+4:]))
+	if between := s.options.IsBetweenNodes; between != nil && between(c.session.Load(), key) {
+		return nil
+	}
+	if err := c.waitMuted(); err != nil { // sends the answers that are ready, and waits out throttling, before memory is reserved
+		return err
+	}
+	memory := int64(size)
+	if size > bufferSize {
+		memory = int64(bufferCapacity(size))
+	}
+	began := time.Now()
+	s.arrivals.waiting.Add(1)
+	c.client().arrivals[l].acquire(memory)
+	s.arrivals.pools[l].acquire(memory)
+	s.arrivals.waiting.Add(-1)
+	if c.gate != nil {
+		c.gate.Delayed(time.Since(began))
+	}
+	c.arrival.mu.Lock()
+	defer c.arrival.mu.Unlock()
+	c.arrival.size, c.arrival.lane, c.arrival.since = memory, l, s.coarseNow.Load()
+	return nil
+}
+
+// releaseArrival releases the memory that admitArrival took.
+func (c *Conn) releaseArrival() {
+	if c.arrival.size == 0 {
+		return
+	}
+	c.arrival.mu.Lock()
+	defer c.arrival.mu.Unlock()
+	c.leaveLaneLocked()
+	c.arrival.size = 0
+}
+
+func (c *Conn) leaveLaneLocked() {
+	c.server.arrivals.pools[c.arrival.lane].Release(c.arrival.size)
+	c.client().arrivals[c.arrival.lane].Release(c.arrival.size)
+}
+
+// sweepArrivals makes slow requests give way to those that wait for their memory. It runs every second.
+func (s *Server) sweepArrivals(now int64) {
+	if s.arrivals.waiting.Load() == 0 {
+		return
+	}
+	var inTheWay []*Conn
+	s.mu.Lock()
+	for c := range s.conns {
+		if !c.giveWay(now) {
+			inTheWay = append(inTheWay, c)
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range inTheWay {
+		s.Metrics.SlowRequests.Add(1)
+		c.logger().Info("closing a connection: its request is arriving slowly and holds memory that other requests need, and the memory for slow requests is used up")
+		c.close()
+	}
+}
+
+// giveWay moves the connection's reservation to a lane for slow requests, if it is older than maxArrival and another
+// request waits for it. It returns false if that is necessary but there is no room.
+func (c *Conn) giveWay(now int64) bool {
+	a := &c.arrival
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.size == 0 || a.lane >= slowLane || now-a.since <= int64(maxArrival/time.Second) {
+		return true
+	}
+	all, own := &c.server.arrivals.pools, &c.client().arrivals
+	if all[a.lane].waiting.Load() == 0 && own[a.lane].waiting.Load() == 0 {
+		return true
+	}
+	to := slowLane
+	if a.size > own[slowLane].limit {
+		to = oversizedLane
+	}
+	if !own[to].take(a.size) {
+		return false
+	}
+	if !all[to].take(a.size) {
+		own[to].Release(a.size)
+		return false
+	}
+	c.leaveLaneLocked()
+	a.lane = to
+	return true
+}

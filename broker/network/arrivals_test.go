@@ -1,0 +1,187 @@
+package network
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/netip"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// smallLimit is the memory limit of the process in these tests. They run on the clock of synctest and on pipes, so the
+// bytes that a client has written are exactly those that the server has read.
+const smallLimit = 16 << 20
+
+// startSmallServer starts a server without listeners. The principal "node" is another broker.
+func startSmallServer(t *testing.T) *Server {
+	before := debug.SetMemoryLimit(smallLimit)
+	s := New(Options{Handler: correlations{}, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1},
+		IsBetweenNodes: func(s *Session, _ int16) bool { return s.Principal.Name == "node" }})
+	debug.SetMemoryLimit(before)
+	s.Serve()
+	t.Cleanup(func() {
+		s.Close()
+		s.Wait()
+		for l, pool := range s.arrivals.pools {
+			if held := pool.Held(); held != 0 {
+				t.Errorf("lane %d holds %d bytes after the end", l, held)
+			}
+		}
+		if len(s.clients.of) > 0 {
+			t.Errorf("%d clients are left", len(s.clients.of))
+		}
+	})
+	return s
+}
+
+func attach(t *testing.T, s *Server, user string) net.Conn {
+	conn, err := s.Attach(Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}
+
+// stall sends all but the last byte of a request. The bytes count in held from when the server has read them until it closes
+// the connection.
+func stall(conn net.Conn, frame []byte, held *atomic.Int64) {
+	sent := 0
+	for sent < len(frame)-1 {
+		n, err := conn.Write(frame[sent:min(sent+16<<10, len(frame)-1)])
+		sent += n
+		held.Add(int64(n))
+		if err != nil {
+			break
+		}
+	}
+	io.Copy(io.Discard, conn)
+	held.Add(int64(-sent))
+}
+
+// call sends a request at once, and returns how long its answer took on the clock of the test.
+func call(t *testing.T, conn net.Conn, body int) time.Duration {
+	t.Helper()
+	began := time.Now()
+	go conn.Write(largeFrame(7, body))
+	readResponse(t, conn, 7)
+	return time.Since(began)
+}
+
+func TestStalledRequestsTakeBoundedMemory(t *testing.T) {
+	const connections = 40
+	for _, tt := range []struct{ body, clients, most int }{
+		{500_000, connections, smallLimit/8 + smallLimit/4},
+		{500_000, 1, (smallLimit/8 + smallLimit/4) / 2},
+		{1_500_000, connections, smallLimit/4 + smallLimit/4},
+		{1_500_000, 1, smallLimit / 4},
+	} {
+		t.Run(fmt.Sprintf("%d bytes from %d clients", tt.body, tt.clients), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, frame := startSmallServer(t), largeFrame(0, tt.body)
+				var held atomic.Int64
+				for i := range connections {
+					go stall(attach(t, s, fmt.Sprint(i%tt.clients)), frame, &held)
+				}
+				time.Sleep(time.Second / 2) // look between two sweeps
+				for second := range 50 {
+					synctest.Wait()
+					if held, most := held.Load(), int64(tt.most+connections*bufferSize); held > most {
+						t.Fatalf("second %d: the server holds %d bytes, want at most %d", second, held, most)
+					}
+					time.Sleep(time.Second)
+				}
+			})
+		})
+	}
+}
+
+func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, medium, large := startSmallServer(t), largeFrame(0, 500_000), largeFrame(0, 1_500_000)
+		stallAll := func(user string, frames ...[]byte) {
+			for _, frame := range frames {
+				go stall(attach(t, s, user), frame, new(atomic.Int64))
+			}
+			synctest.Wait()
+		}
+		other := attach(t, s, "other")
+		for range 10 {
+			stallAll("first", medium, large)
+		}
+		if waited := call(t, other, 500_000) + call(t, other, 1_500_000); waited > 0 {
+			t.Errorf("one client has kept another waiting for %v", waited)
+		}
+		for range 10 {
+			stallAll("second", medium, large)
+		}
+		node := attach(t, s, "node")
+		if waited := call(t, node, 500_000) + call(t, node, 1_500_000) + call(t, other, bufferSize/2); waited > 0 {
+			t.Errorf("a broker or a small request has waited for %v", waited)
+		}
+		// The lanes are full, but the requests that wait within the halves of their clients are not ahead in the queue.
+		for _, body := range []int{500_000, 1_500_000, 500_000} {
+			if waited := call(t, other, body); waited > maxArrival+2*time.Second {
+				t.Errorf("a request of %d bytes has waited for %v", body, waited)
+			}
+		}
+	})
+}
+
+func TestSlowProducerGetsThrough(t *testing.T) {
+	for _, body := range []int{500_000, 1_500_000, smallLimit/4 + 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s, frame := startSmallServer(t), largeFrame(1, body)
+			slow := attach(t, s, "slow")
+			for i := range 10 { // a tenth of the request every 10 seconds, while other clients want its memory
+				if _, err := slow.Write(frame[i*len(frame)/10 : (i+1)*len(frame)/10]); err != nil {
+					t.Fatalf("%d bytes, part %d: %v", body, i, err)
+				}
+				if i == 1 {
+					for j := range 8 {
+						go stall(attach(t, s, fmt.Sprint(j)), frame[:min(len(frame), 4*bufferSize)], new(atomic.Int64))
+						time.Sleep(time.Second)
+					}
+				}
+				time.Sleep(10 * time.Second)
+			}
+			readResponse(t, slow, 1)
+		})
+	}
+}
+
+// Together these requests are several times the size of the lanes. Some begin at the very end of a buffer.
+func TestPipelinesOfLargeRequestsAreAllServed(t *testing.T) {
+	for _, buffers := range []int64{maxBuffers, 0} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startSmallServer(t)
+			s.Testing().SetBuffers(buffers)
+			bodies := []int{smallBufferSize - 14 - 4, 10_000, 0, bufferSize, 300_000, largeRequest - 14, largeRequest, 100}
+			var frames []byte
+			for id, body := range bodies {
+				frames = append(frames, largeFrame(int32(id), body)...)
+			}
+			var clients sync.WaitGroup
+			for i := range 8 {
+				conn := attach(t, s, fmt.Sprint(i%3))
+				go conn.Write(frames)
+				clients.Go(func() {
+					if _, err := io.ReadFull(conn, make([]byte, 8*len(bodies))); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			clients.Wait()
+			if closed := s.Metrics.SlowRequests.Load(); closed > 0 {
+				t.Errorf("%d connections were closed", closed)
+			}
+		})
+	}
+}

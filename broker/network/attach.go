@@ -1,0 +1,96 @@
+package network
+
+import (
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// Represented is a client on whose behalf another part of this process, or another broker, sends requests. The client has
+// already authenticated with that sender. Its requests get the same rights, quotas and audit events as those of a directly
+// connected client.
+type Represented struct {
+	Principal auth.Principal
+	Address   netip.Addr // the client's IP address
+	Listener  string     // the listener on which it authenticated
+	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field
+	// Listener, because the client authenticated on an HTTP listener, which does not speak the Kafka protocol.
+	Endpoints string
+}
+
+func (r *Represented) listener(s *Server) *Listener {
+	return &Listener{server: s, name: r.Listener, endpoints: r.Endpoints, auth: represented{r.Principal}, attached: true}
+}
+
+// Attach returns a connection inside this process, on which a represented client's requests are served.
+func (s *Server) Attach(r Represented) (net.Conn, error) {
+	near, far := net.Pipe()
+	peer := net.TCPAddrFromAddrPort(netip.AddrPortFrom(r.Address, 0))
+	if !s.serve(r.listener(s), attachedConn{far, peer}) {
+		return nil, net.ErrClosed
+	}
+	return near, nil
+}
+
+// Represent attributes all later requests on the connection to a represented client. The connection counts for the client's
+// address from then on, and no longer for the sender's. Represent fails if that exceeds a limit on connections; the caller
+// must close the connection then.
+//
+// It may be called once, only by a handler, before that handler returns, and with no other request in flight.
+func (c *Conn) Represent(r Represented) error {
+	if err := c.server.recount(c, r.Address); err != nil {
+		if skipped, ok := c.server.options.Repeats.Say(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
+			c.logger().Info("rejected a connection for a client of another broker", "reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
+		}
+		return err
+	}
+	c.session.Store(&Session{Principal: r.Principal, Host: r.Address, Listener: r.listener(c.server)})
+	return nil
+}
+
+// recount counts a connection for a represented client. It holds s.mu, so that forget sees the address that is counted.
+func (s *Server) recount(c *Conn, client netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isOpen := s.conns[c]; !isOpen {
+		return net.ErrClosed
+	}
+	if err := s.connections.represent(c.listener.name, c.address(), client); err != nil {
+		return err
+	}
+	c.represents = client
+	return nil
+}
+
+// IsRepresented reports whether the client has authenticated elsewhere; see [Represented].
+func (s *Session) IsRepresented() bool { return s.Listener.attached }
+
+// attachedConn is the server's end of a connection inside the process.
+type attachedConn struct {
+	net.Conn
+	peer *net.TCPAddr
+}
+
+// RemoteAddr implements net.Conn. It returns the address of the represented client.
+func (c attachedConn) RemoteAddr() net.Addr { return c.peer }
+
+// represented is the Authenticator of a client that has authenticated elsewhere.
+type represented struct{ principal auth.Principal }
+
+func (represented) TLS() *tls.Config        { return nil }
+func (represented) PlaintextAllowed() bool  { return true }
+func (represented) Gate() *auth.GateOptions { return nil }
+func (represented) TokenExists(string) bool { return false }
+
+// CertificatePrincipal implements Authenticator. There is no TLS, so nothing calls it.
+func (represented) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
+	return auth.Principal{}, errNotAuthenticated
+}
+
+// AnonymousPrincipal implements Authenticator.
+func (r represented) AnonymousPrincipal(netip.Addr) (auth.Principal, bool) {
+	return r.principal, false
+}

@@ -1,0 +1,113 @@
+package network
+
+import (
+	"encoding/binary"
+	"errors"
+	"reflect"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// refusalMemoryBytes is how much memory the decoded request of an unauthenticated client may take. The request is
+// decoded only to refuse it with a response of its own API.
+const refusalMemoryBytes = 64 << 10
+
+var errNoRefusalResponse = errors.New("the request cannot be decoded, or has a version that is not served")
+
+// refusalResponse makes the response to a request that arrived where a SASL token was expected. As on Apache Kafka it is
+// a response of the request's own API, with v.Code for every resource that the request names. A request that cannot be
+// decoded gets no response: its connection is closed at once.
+func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
+	h := v.Header
+	a := c.handler.API(h.Key)
+	if a == nil || !a.Serves(h.Version) || h.BodyPos > len(frame) {
+		return errNoRefusalResponse
+	}
+	body := frame[h.BodyPos:]
+	if _, err := schema.Check(h.Key, h.Version, body, schema.Limits{MemoryBytes: refusalMemoryBytes}); err != nil {
+		return err
+	}
+	req := kmsg.RequestForKey(h.Key)
+	if req == nil {
+		return errNoRefusalResponse
+	}
+	req.SetVersion(h.Version)
+	if err := req.ReadFrom(append([]byte(nil), body...)); err != nil {
+		return err
+	}
+	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
+		return nil // acks=0 gets no response
+	}
+	resp := req.ResponseKind()
+	resp.SetVersion(h.Version)
+	fillRefusal(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), v.Code, v.Err.Error())
+	if fetch, ok := resp.(*kmsg.FetchResponse); ok && h.Version >= 13 {
+		fetch.Topics = nil
+	}
+	r := &Request{Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID}
+	r.Encoded = resp.AppendTo(r.BeginResponse(resp.IsFlexible()))
+	binary.BigEndian.PutUint32(r.Encoded, uint32(len(r.Encoded)-4))
+	v.Answer = r.Encoded
+	return nil
+}
+
+// identifyingFields are the fields of a response that name the resource it is about.
+var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": true, "Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
+	"SessionID": true, "Type": true, "TransactionalID": true, "ProducerID": true, "Feature": true, "User": true}
+
+// fillRefusal fills in a response, or a part of one, from the same part of the request: the error code, the message, and
+// one entry for each resource that the request lists.
+func fillRefusal(resp, req reflect.Value, code protocol.ErrorCode, message string) {
+	if f := resp.Addr().MethodByName("Default"); f.IsValid() {
+		f.Call(nil)
+	}
+	for i := range resp.NumField() {
+		name, out := resp.Type().Field(i).Name, resp.Field(i)
+		switch {
+		case name == "ErrorCode":
+			out.SetInt(int64(code))
+			continue
+		case name == "ErrorMessage" && out.Type() == reflect.TypeFor[*string]():
+			out.Set(reflect.ValueOf(&message))
+			continue
+		}
+		in := req.FieldByName(name)
+		if !in.IsValid() {
+			continue
+		}
+		switch {
+		case out.Kind() == reflect.Slice && out.Type().Elem().Kind() == reflect.Struct && in.Kind() == reflect.Slice:
+			out.Set(reflect.MakeSlice(out.Type(), in.Len(), in.Len()))
+			for n := range in.Len() {
+				if in.Index(n).Kind() == reflect.Struct {
+					fillRefusal(out.Index(n), in.Index(n), code, message)
+				} else {
+					fillRefusalElement(out.Index(n), in.Index(n), code, message)
+				}
+			}
+		case !identifyingFields[name]:
+		case out.Type() == in.Type():
+			out.Set(in)
+		case out.Kind() == reflect.Pointer && out.Type().Elem() == in.Type():
+			p := reflect.New(in.Type())
+			p.Elem().Set(in)
+			out.Set(p)
+		case in.Kind() == reflect.Pointer && in.Type().Elem() == out.Type() && !in.IsNil():
+			out.Set(in.Elem())
+		}
+	}
+}
+
+// fillRefusalElement is fillRefusal for a request that lists bare names or numbers instead of structs.
+func fillRefusalElement(resp, req reflect.Value, code protocol.ErrorCode, message string) {
+	fillRefusal(resp, reflect.ValueOf(struct{}{}), code, message)
+	for i := range resp.NumField() {
+		if out := resp.Field(i); identifyingFields[resp.Type().Field(i).Name] && out.Type() == req.Type() {
+			out.Set(req)
+			return
+		}
+	}
+}

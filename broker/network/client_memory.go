@@ -1,0 +1,69 @@
+package network
+
+import (
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// clientKey identifies a client for the memory limits. All connections of one principal from one IP network (see
+// [auth.NetworkOf]) count as one client.
+type clientKey struct {
+	principal auth.Principal
+	network   netip.Addr
+}
+
+// clientMemory tracks the memory that all connections of one client hold together.
+type clientMemory struct {
+	key         clientKey
+	connections int // guarded by clients.mu
+
+	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see arrivals
+	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
+}
+
+// clients has an entry for each client with an open connection that has needed memory.
+//
+// Lock order: mu is a leaf.
+type clients struct {
+	mu sync.Mutex
+	of map[clientKey]*clientMemory
+}
+
+// client returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
+// principal and address of the session at that time. The result may be nil after leaveClient. It is safe for concurrent use.
+func (c *Conn) client() *clientMemory {
+	c.clientOnce.Do(func() {
+		session, all := c.session.Load(), &c.server.clients
+		key := clientKey{session.Principal, auth.NetworkOf(session.Host.WithZone(""))}
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		entry := all.of[key]
+		if entry == nil {
+			entry = &clientMemory{key: key}
+			for l, pool := range c.server.arrivals.pools {
+				entry.arrivals[l] = newMemoryPool(pool.limit/2, 0)
+			}
+			all.of[key] = entry
+		}
+		entry.connections++
+		c.clientMemory = entry
+	})
+	return c.clientMemory
+}
+
+// leaveClient removes the client's entry if this was its last connection. It is called once, when reading has ended.
+func (c *Conn) leaveClient() {
+	c.clientOnce.Do(func() {}) // a later call of Conn.client must not create an entry
+	entry, all := c.clientMemory, &c.server.clients
+	if entry == nil {
+		return
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if entry.connections--; entry.connections == 0 {
+		delete(all.of, entry.key)
+	}
+}

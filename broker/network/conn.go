@@ -1,0 +1,372 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/platform"
+)
+
+const (
+	// maxInFlight bounds the requests of one connection that have no answer yet. While a client is at this limit, its next
+	// request is not read.
+	maxInFlight = 1024
+	// maxUnsent bounds the bytes of one connection's answers that wait for its socket. Above it nothing more is read
+	// from the connection.
+	maxUnsent = 1 << 20
+	// maxUnsentMemory limits the bytes of responses that one connection holds in memory. That includes responses waiting
+	// for the socket or for an earlier response, but not regions of log files. The limit is slightly less than bufferSize,
+	// so that these responses and the one that crosses the limit usually fit into a single buffer.
+	maxUnsentMemory = bufferSize - 8<<10
+	// scarceUnsentMemory replaces maxUnsentMemory while the pool of buffers is exhausted.
+	scarceUnsentMemory = smallBufferSize / 2
+)
+
+// Session describes the client of a connection and its principal. It is immutable: an authentication replaces the whole
+// Session.
+type Session struct {
+	Principal     auth.Principal
+	Host          netip.Addr // the peer's address
+	Listener      *Listener
+	TokenID       string // the id of the delegation token that the client authenticated with, or ""
+	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
+}
+
+// Conn is one client connection.
+//
+// One goroutine reads from the connection and starts the requests in the order in which they arrive. Handlers may respond
+// later, from other goroutines and in any order. Responses are sent in request order, as Kafka clients expect: a response
+// waits in the queue until all earlier ones are ready, is then moved to the output buffer (Conn.out), and is sent by
+// writeLoop.
+//
+// Lock order: Conn.mu is a leaf; nothing is called with it held.
+type Conn struct {
+	// Constant after newConn.
+	server   *Server
+	handler  ConnHandler
+	listener *Listener
+	tcp      *net.TCPConn
+	peer     netip.AddrPort
+	id       uint64
+
+	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
+	represents netip.Addr
+
+	// The transport: tcp, or TLS over it. Changed once, with mu held, before the first byte is
+	// read or written.
+	net net.Conn
+	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
+
+	gate *auth.Gate // the SASL state machine, nil without SASL; used by the reading goroutine alone
+	// hasProcessor is true while the connection holds a slot for CPU-heavy authentication work; see acquireProcessor. Only
+	// the reading goroutine uses it.
+	hasProcessor    bool
+	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
+	authPending     atomic.Bool          // if true, authTimer closes the connection when it fires
+	failureReported atomic.Bool          // a failed authentication has been logged
+	lingers         atomic.Bool          // the client gets time to read the last response, see linger
+	waiting         unauthenticatedEntry // guarded by Server.unauthenticated.mu
+	charged         int                  // bytes of buf that count against the memory limit of unauthenticated clients
+
+	session atomic.Pointer[Session]
+	// mutedUntil is the time until which a quota keeps new requests from starting, in nanoseconds since Server.started. It
+	// is 0 if the connection is not muted.
+	mutedUntil atomic.Int64
+	lastActive atomic.Int64 // time of the last activity, in seconds of Server.coarseNow; for connections.max.idle.ms
+
+	// Used by the reading goroutine alone.
+	buffer *buffer
+	// buf holds the bytes being parsed. It is normally the pooled buffer above, but is allocated separately for a large
+	// frame or when the pool is exhausted.
+	buf          []byte
+	start        int // buf[start:end] has been read and not been parsed
+	end          int
+	clientID     string // the client id of the last request; cached because it rarely changes
+	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
+	readFn       func(fd uintptr) bool
+	readN        int
+	readErr      error
+	partial      []byte // the beginning of a frame, while the connection waits without a buffer
+	readAt       time.Time
+	slowRequest  slowRequest
+
+	arrival      arrival // the memory that is reserved for the frame in buf
+	clientOnce   sync.Once
+	clientMemory *clientMemory // see Conn.client
+	converted    atomic.Int64  // bytes of down-converted records; see convertedMemory
+
+	ending atomic.Bool // a request is closing the connection, so no further request starts
+
+	send sender // used only by the goroutine that has set the writing flag
+
+	mu       sync.Mutex
+	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
+	head     *Request  // the head of the request queue: the oldest request whose answer has not moved to Conn.out
+	tail     *Request
+	inFlight int
+	inline   *Request // the request whose handler is running on the reading goroutine
+	out      output   // answers in order, not yet taken by a writer
+	spare    output   // swapped with Conn.out when a writer takes the answers, so that buffers are reused
+	writing  bool     // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
+	sent     int64    // coarse time of the last write progress; valid while a writer is active
+	unsent   int      // bytes in the output buffer or being written
+	held     int      // bytes of responses in memory: ready in the queue, in the output buffer or being written
+	hangUp   *Request // the request that closes the connection, after the answers before it are sent; nil if none does
+	closed   bool
+}
+
+func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
+	c := &Conn{server: s, listener: l, net: nc, id: id}
+	c.room.L = &c.mu
+	if addr, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
+		c.peer = addr.AddrPort()
+		c.peer = netip.AddrPortFrom(c.peer.Addr().Unmap(), c.peer.Port())
+	}
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		c.tcp = tcp
+		c.raw = rawSocket(tcp)
+	}
+	c.readFn = c.tryRead
+	c.send.init(c)
+	anonymous, _ := l.auth.AnonymousPrincipal(c.address())
+	c.session.Store(&Session{Principal: anonymous, Host: c.peer.Addr(), Listener: l})
+	c.touch()
+	c.handler = s.handler.Connect(c)
+	return c
+}
+
+// ID returns the connection's number, which no other connection of the server has.
+func (c *Conn) ID() uint64 { return c.id }
+
+// Peer returns the address and port of the client.
+func (c *Conn) Peer() netip.AddrPort { return c.peer }
+
+// Listener returns the listener that the client has connected to.
+func (c *Conn) Listener() *Listener { return c.listener }
+
+// Session returns the client's current session.
+func (c *Conn) Session() *Session { return c.session.Load() }
+
+// ClientID returns the client id of the last request. Only the connection's [ConnHandler] may call it, from the reading
+// goroutine.
+func (c *Conn) ClientID() string { return c.clientID }
+
+// Handler returns what [Handler.Connect] has returned for the connection.
+func (c *Conn) Handler() ConnHandler { return c.handler }
+
+// address returns the client's address without a zone.
+func (c *Conn) address() netip.Addr { return c.peer.Addr().WithZone("") }
+
+func (c *Conn) touch() { c.lastActive.Store(c.server.coarseNow.Load()) }
+
+func (c *Conn) logger() *slog.Logger {
+	return c.server.logger.With("peer", c.peer.String(), "listener", c.listener.name, "connection", c.id)
+}
+
+// serve reads and begins requests until the connection ends.
+func (c *Conn) serve() {
+	err := c.beginAuthentication()
+	if err == nil {
+		err = c.readLoop()
+	}
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, platform.ErrConnectionReset) {
+		var bad *badFrameError
+		if errors.As(err, &bad) {
+			c.server.Metrics.BadFrames.Add(1)
+			c.logger().Warn("closing the connection", "reason", bad.reason)
+		} else {
+			c.logger().Debug("connection ended", "err", err)
+		}
+	}
+	if !errors.Is(err, errClosingLater) {
+		c.close()
+		c.stopAuthTimer()
+	}
+	c.handler.Close()
+	c.releaseBuffers()
+	c.releaseArrival()
+	c.leaveClient()
+}
+
+// badFrameError says why the bytes that have arrived are not a valid request.
+type badFrameError struct{ reason string }
+
+func (e *badFrameError) Error() string { return e.reason }
+
+func badFrame(format string, args ...any) error {
+	return &badFrameError{fmt.Sprintf(format, args...)}
+}
+
+// readLoop reads and starts requests until the connection ends. The outer loop waits for bytes. The inner loop starts every
+// request that has arrived completely. After that, Conn.flush sends all ready responses in one write.
+func (c *Conn) readLoop() error {
+	for {
+		if err := c.fillMeasured(); err != nil {
+			return err
+		}
+		c.readAt = time.Now()
+		for {
+			if !c.hasFrame() {
+				// The handler may have deferred requests in order to batch them. They point into the buffer, whose contents
+				// nextFrame may move, so they must be processed first.
+				c.handler.Flush()
+			}
+			frame, err := c.nextFrame()
+			if err != nil {
+				return c.refuseFrame(err)
+			}
+			if frame == nil {
+				break
+			}
+			if c.mutedUntil.Load() != 0 {
+				if err := c.waitMuted(); err != nil {
+					return err
+				}
+			}
+			if c.gate != nil {
+				request, err := c.authenticate(frame)
+				if err != nil {
+					c.flush()
+					return err
+				}
+				if !request {
+					if c.arrival.size > 0 {
+						c.dropLargeBuffer()
+					}
+					continue
+				}
+			}
+			if err := c.begin(frame); err != nil {
+				return c.refuseFrame(err)
+			}
+			if c.ending.Load() {
+				return c.discard()
+			}
+			c.dropLargeBuffer()
+		}
+		if err := c.flush(); err != nil {
+			return err
+		}
+	}
+}
+
+// fillMeasured reads more bytes with Conn.fill, and measures how fast a partially received request is arriving. The
+// connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
+func (c *Conn) fillMeasured() error {
+	have := c.end - c.start
+	if have == 0 {
+		c.slowRequest.whole()
+		if err := c.fill(); err != nil {
+			return err
+		}
+		if c.hasFrame() {
+			c.touch()
+		}
+		return nil
+	}
+	c.slowRequest.wait(c.server.coarseNow.Load())
+	if err := c.fill(); err != nil {
+		return err
+	}
+	enough := minRequestRate * int(slowRequestWindow/time.Second)
+	came := c.slowRequest.came(c.server.coarseNow.Load(), c.end-c.start-have, enough)
+	if c.hasFrame() {
+		c.slowRequest.whole()
+		came = true
+	}
+	if came {
+		c.touch()
+	}
+	return nil
+}
+
+// refuseFrame closes the connection because of bytes that are not a valid request. The requests before them are answered
+// first, as by a broker that handles one request at a time.
+func (c *Conn) refuseFrame(err error) error {
+	var bad *badFrameError
+	c.handler.Flush()
+	c.mu.Lock()
+	earlier := c.inFlight > 0
+	c.mu.Unlock()
+	if !errors.As(err, &bad) || !earlier || c.restricted() {
+		c.flush()
+		return err
+	}
+	c.server.Metrics.BadFrames.Add(1)
+	c.logger().Warn("closing the connection", "reason", bad.reason)
+	r := requests.Get().(*Request)
+	r.Conn, r.Session, r.Received, r.uncounted = c, c.session.Load(), time.Now(), true
+	if err := c.enqueue(r); err != nil {
+		return err
+	}
+	c.hangUpAfter(r)
+	return c.discard()
+}
+
+// discard reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close
+// the connection, so that later requests are not started.
+func (c *Conn) discard() error {
+	if err := c.flush(); err != nil {
+		return err
+	}
+	c.dropLargeBuffer()
+	for {
+		c.start, c.end = 0, 0
+		if err := c.fill(); err != nil {
+			return err
+		}
+	}
+}
+
+// close closes the connection. It calls the onClose functions of requests that have no answer yet; their answers are
+// dropped.
+func (c *Conn) close() {
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return
+	}
+	c.closed = true
+	var told []func()
+	for r := c.head; r != nil; r = r.next {
+		if r.onClose != nil && !r.done {
+			told = append(told, r.onClose)
+			r.onClose = nil
+		}
+	}
+	c.addConverted(-c.out.converted)
+	c.out.release()
+	c.room.Broadcast()
+	nc := c.net
+	c.mu.Unlock()
+
+	nc.Close()
+	for _, f := range told {
+		f()
+	}
+	c.server.forget(c)
+}
+
+// OnClose calls f if the connection closes before the request is answered. If the connection is closed already, OnClose
+// reports false and f is never called.
+func (r *Request) OnClose(f func()) bool {
+	c := r.Conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return false
+	}
+	if !r.done {
+		r.onClose = f
+	}
+	return true
+}

@@ -1,0 +1,355 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// errNotAuthenticated closes a connection whose client has not authenticated. The reason has been logged before.
+var errNotAuthenticated = errors.New("the client has not authenticated")
+
+// errNothingSaid closes a connection whose client has closed it without sending a byte, as load balancers and monitoring
+// do to check that the port is open. As on Apache Kafka this does not count as a failed authentication.
+var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.EOF)
+
+// errTokenGone refuses a login by a delegation token that was removed during the login.
+var errTokenGone = errors.New("the delegation token has been removed")
+
+// beginAuthentication starts the authentication that the listener requires. It performs the TLS handshake immediately. For
+// SASL it creates an [auth.Gate], the state machine through which the reading goroutine then passes every frame.
+func (c *Conn) beginAuthentication() error {
+	a := c.listener.auth
+	tlsConfig, gate := a.TLS(), a.Gate()
+	overTLS := tlsConfig != nil
+	if overTLS && c.tcp != nil && a.PlaintextAllowed() {
+		var err error
+		if overTLS, err = c.beginsWithTLS(); err != nil {
+			return err // the client sent nothing, so this is not a failed authentication
+		}
+	}
+	if overTLS {
+		state, err := c.handshake(tlsConfig)
+		if errors.Is(err, errNothingSaid) {
+			return err
+		}
+		if err != nil {
+			if e, ok := a.(handshakeExplainer); ok {
+				err = e.ExplainHandshake(err)
+			}
+			c.authenticationFailed(ByTLS, auth.Principal{}, err)
+			return errNotAuthenticated
+		}
+		c.touch()
+		if gate == nil {
+			return c.authenticateByCertificate(state)
+		}
+	}
+	if gate == nil {
+		return c.serveAnonymously(tlsConfig != nil)
+	}
+	c.gate = auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.aside, Gone: c.isClosed})
+	if gate.Anonymous {
+		return c.serveAnonymously(true)
+	}
+	c.startAuthTimer()
+	return nil
+}
+
+// beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
+// request cannot be mistaken for one: if its size field began with 22, it would be larger than 350 MB.
+func (c *Conn) beginsWithTLS() (bool, error) {
+	c.tcp.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
+	first, err := c.peek()
+	c.tcp.SetReadDeadline(time.Time{})
+	return first == 22, err
+}
+
+// handshake does the TLS handshake, and replaces the connection's transport by TLS.
+func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) {
+	defer fault.Recover(&err)
+	under := &handshakeConn{Conn: c.net, conn: c}
+	t := tls.Server(under, config)
+	c.mu.Lock()
+	c.net, c.raw = t, nil
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(c.server.ctx, time.Duration(c.server.authTimeout.Load()))
+	defer cancel()
+	c.acquireProcessor()
+	defer c.releaseProcessor()
+	err = tlsconf.ExplainHandshake(t.HandshakeContext(ctx))
+	under.over = true
+	if !under.heard && (errors.Is(err, io.EOF) || errors.Is(err, platform.ErrConnectionReset)) {
+		err = errNothingSaid
+	}
+	return t.ConnectionState(), err
+}
+
+// serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] in two
+// cases: the argument recorded is true, which callers pass on listeners that authenticate other clients, or the client's
+// address determines its principal.
+func (c *Conn) serveAnonymously(recorded bool) error {
+	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
+	c.server.unauthenticated.leave(c)
+	mechanism := ByAnonymous
+	if mapped {
+		mechanism = ByAddress
+	}
+	if !recorded && !mapped {
+		return nil
+	}
+	return c.server.handler.Authenticated(c, &Authentication{Mechanism: mechanism, Principal: p})
+}
+
+// authenticateByCertificate sets the session of a client of an SSL listener.
+func (c *Conn) authenticateByCertificate(state tls.ConnectionState) error {
+	if len(state.PeerCertificates) == 0 {
+		p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
+		if mapped {
+			return c.setSession(auth.Identity{Principal: p, Mechanism: ByAddress}, nil, false)
+		}
+		return c.setSession(auth.Identity{Principal: p, Mechanism: ByTLS}, nil, false)
+	}
+	p, err := c.certificatePrincipal(state)
+	if err != nil {
+		c.authenticationFailed(ByTLS, auth.Principal{}, err)
+		return errNotAuthenticated
+	}
+	return c.setAuthenticated(auth.Identity{Principal: p, Mechanism: ByTLS}, nil)
+}
+
+func (c *Conn) certificatePrincipal(state tls.ConnectionState) (_ auth.Principal, err error) {
+	defer fault.Recover(&err)
+	return c.listener.auth.CertificatePrincipal(state)
+}
+
+// setAuthenticated changes the session to that of an authenticated client.
+func (c *Conn) setAuthenticated(who auth.Identity, previous *auth.Identity) error {
+	return c.setSession(who, previous, true)
+}
+
+// setSession replaces the connection's session with one for the given identity, and reports the authentication to the
+// handler.
+func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authenticated bool) error {
+	c.server.unauthenticated.leave(c)
+	c.server.Metrics.Authentications.Add(1)
+	c.session.Store(&Session{Principal: who.Principal, Host: c.peer.Addr(), Listener: c.listener, TokenID: who.TokenID, Authenticated: authenticated})
+	if who.TokenID != "" && !c.listener.auth.TokenExists(who.TokenID) {
+		// The token was removed after the gate had looked it up. The removal closes all connections that use the token, but
+		// may have missed this one, because its session was stored only just now.
+		c.authenticationFailed(who.Mechanism, who.Principal, errTokenGone)
+		return errTokenGone
+	}
+	a := Authentication{Mechanism: who.Mechanism, Principal: who.Principal}
+	if previous != nil && previous.Principal != who.Principal {
+		a.Previous = previous.Principal
+	}
+	return c.server.handler.Authenticated(c, &a)
+}
+
+// authenticationFailed records and logs a failed authentication, once for each connection.
+func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, reason error) {
+	if c.failureReported.Swap(true) {
+		return
+	}
+	c.server.Metrics.FailedAuthentications.Add(1)
+	c.reportFault(reason)
+	a := Authentication{Mechanism: mechanism, Principal: principal, Err: reason}
+	if c.gate != nil && c.gate.Identity() != nil {
+		a.Previous = c.gate.Identity().Principal
+	}
+	c.server.handler.Authenticated(c, &a)
+	if skipped, ok := c.server.options.Repeats.Say(auth.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
+		c.logger().Info("failed authentication", "mechanism", mechanism, "reason", reason, "repeated", skipped)
+	}
+}
+
+// startAuthTimer starts the timer that closes the connection if its client does not authenticate in time.
+func (c *Conn) startAuthTimer() {
+	c.authPending.Store(true)
+	c.server.Timers.Stop(&c.authTimer)
+	c.server.Timers.Start(&c.authTimer, time.Now().Add(time.Duration(c.server.authTimeout.Load())), func() {
+		if c.authPending.Load() {
+			c.authenticationFailed(BySASL, auth.Principal{}, errors.New("authentication timed out"))
+			c.close()
+		}
+	})
+}
+
+func (c *Conn) stopAuthTimer() {
+	c.authPending.Store(false)
+	c.server.Timers.Stop(&c.authTimer)
+}
+
+// Authenticated reports whether the client has authenticated by SASL, or the listener does not ask for SASL. Only a
+// handler may call it, before it returns.
+func (c *Conn) Authenticated() bool { return c.gate == nil || c.gate.Open() }
+
+// authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the
+// frame has been handled completely.
+func (c *Conn) authenticate(frame []byte) (bool, error) {
+	served := c.gate.Serves()
+	if served && changesPrincipal(c.listener.auth.Gate()) && isHandshake(frame) {
+		if err := c.waitAnswered(); err != nil {
+			return false, err
+		}
+	}
+	v := c.askGate(frame, served)
+	switch v.Do {
+	case auth.Serve, auth.ServeAPIVersions:
+		return true, nil
+	case auth.Reply:
+		return false, c.replyToAuthentication(frame, &v, served)
+	case auth.CloseDelayed:
+		return false, c.closeDelayed(frame, &v)
+	}
+	if v.Expired {
+		c.server.Metrics.ExpiredSessions.Add(1)
+		c.logger().Info("closing a connection whose session has expired", "principal", c.session.Load().Principal.String())
+		return false, errNotAuthenticated
+	}
+	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
+	return false, errNotAuthenticated
+}
+
+// askGate passes a frame to the gate. For an unauthenticated client it holds a processor slot (see acquireProcessor), but
+// only during this call, because the following steps may block on the client's socket.
+func (c *Conn) askGate(frame []byte, served bool) (v auth.Verdict) {
+	var err error
+	defer func() {
+		if err != nil {
+			v = auth.Verdict{Do: auth.CloseNow, Err: err}
+		}
+	}()
+	defer fault.Recover(&err)
+	if !served {
+		c.acquireProcessor()
+		c.hasProcessor = true
+		defer func() { c.hasProcessor = false; c.releaseProcessor() }()
+	}
+	return c.gate.Frame(frame)
+}
+
+// aside runs slow work for the gate, such as hashing a password. It releases the processor slot during the work, so that
+// other clients can use it.
+func (c *Conn) aside(work func()) {
+	if c.hasProcessor {
+		c.releaseProcessor()
+		defer c.acquireProcessor()
+	}
+	work()
+}
+
+func (c *Conn) isClosed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closed
+}
+
+// changesPrincipal reports whether the principal of a connection may change after the first authentication.
+func changesPrincipal(gate *auth.GateOptions) bool {
+	return gate.Anonymous || gate.ChangePrincipal != nil
+}
+
+func isHandshake(frame []byte) bool {
+	return len(frame) >= 2 && int16(binary.BigEndian.Uint16(frame)) == protocol.KeySASLHandshake
+}
+
+// waitAnswered waits until no request is in flight. This ensures that all requests of one principal have finished before
+// the connection switches to another principal.
+func (c *Conn) waitAnswered() error {
+	if err := c.flush(); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.inFlight > 0 && !c.closed {
+		c.room.Wait()
+	}
+	if c.closed {
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// replyToAuthentication sends the gate's answer to a step of an authentication.
+func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool) error {
+	switch {
+	case v.Authenticated != nil:
+		c.stopAuthTimer()
+		switch err := c.setAuthenticated(*v.Authenticated, v.Previous); {
+		case errors.Is(err, errTokenGone):
+			return errNotAuthenticated
+		case err != nil:
+			c.logger().Error("closing a connection: its authentication cannot be recorded", "err", err)
+			return errNotAuthenticated
+		}
+	case v.Refused != nil:
+		// Count this as a failure now, because some clients close the connection after this response without trying again.
+		c.authenticationFailed(v.Mechanism, auth.Principal{}, v.Refused)
+	case served:
+		c.startAuthTimer()
+	}
+	if v.Answer == nil {
+		return nil
+	}
+	r := c.authenticationRequest(frame)
+	if err := c.enqueue(r); err != nil {
+		return err
+	}
+	c.server.Metrics.began(r)
+	r.Encoded = append(r.Encoded[:0], v.Answer...)
+	c.complete(r)
+	return nil
+}
+
+// authenticationRequest returns a placeholder request for a frame, so that the gate's response to the frame is sent in the
+// right order among the other responses.
+func (c *Conn) authenticationRequest(frame []byte) *Request {
+	r := requests.Get().(*Request)
+	r.Conn, r.Session, r.Received = c, c.session.Load(), time.Now()
+	r.Key = protocol.KeySASLAuthenticate
+	if h, err := protocol.ParseRequestHeader(frame); err == nil && h.Key == protocol.KeySASLHandshake {
+		r.Key, r.Version = h.Key, h.Version
+	}
+	return r
+}
+
+// closeDelayed closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer just
+// before closing. During the delay nothing is read and the connection holds no buffer.
+func (c *Conn) closeDelayed(frame []byte, v *auth.Verdict) error {
+	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
+	if v.Answer == nil && v.Code != protocol.None {
+		if err := c.refusalResponse(frame, v); err != nil {
+			return errNotAuthenticated
+		}
+	}
+	return c.closeLater(c.authenticationRequest(frame), v.Answer, c.server.settings.Load().FailedAuthDelay)
+}
+
+// frameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may
+// impose a lower limit than socket.request.max.bytes.
+func (c *Conn) frameSize(size int) error {
+	most := c.gate.MaxFrameBytes()
+	if c.gate.Open() || most == 0 {
+		return c.requestSize(size)
+	}
+	if size >= 0 && size <= most {
+		return nil
+	}
+	v := c.gate.BadFrameSize(size)
+	c.server.Metrics.BadFrames.Add(1)
+	return c.closeDelayed(nil, &v)
+}

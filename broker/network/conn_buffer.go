@@ -1,0 +1,261 @@
+package network
+
+import (
+	"encoding/binary"
+	"io"
+	"syscall"
+)
+
+// maxPartial is the largest incomplete frame that a connection copies aside while it waits for the rest. That lets it
+// return its pooled buffer during the wait.
+const maxPartial = 2 << 10
+
+// fill reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
+// connection holds no buffer while it waits.
+func (c *Conn) fill() error {
+	if c.start == c.end {
+		c.start, c.end = 0, 0
+	}
+	if c.raw == nil {
+		return c.fillPlain()
+	}
+	if err := c.raw.Read(c.readFn); err != nil {
+		return err
+	}
+	if c.readErr != nil {
+		return c.readErr
+	}
+	if c.readN == 0 {
+		return io.EOF
+	}
+	c.end += c.readN
+	return nil
+}
+
+// tryRead makes one read attempt for Conn.fill. Go's network poller calls it. It returns false if the poller must wait until
+// the socket is readable and then call it again.
+func (c *Conn) tryRead(fd uintptr) bool {
+	if c.buf == nil {
+		c.getBuffer()
+		c.start, c.end = 0, copy(c.buf, c.partial)
+		c.partial = c.partial[:0]
+	}
+	for {
+		n, err := readSocket(int(fd), c.buf[c.end:])
+		switch err {
+		case nil:
+			c.readN, c.readErr = n, nil
+			return true
+		case syscall.EINTR:
+			continue
+		case syscall.EAGAIN:
+			if have := c.end - c.start; c.buffer != nil && have <= maxPartial {
+				c.partial = append(c.partial, c.buf[c.start:c.end]...)
+				c.releaseBuffers()
+				c.start, c.end = 0, 0
+			} else if have == 0 {
+				c.releaseBuffers()
+			}
+			return false
+		default:
+			c.readN, c.readErr = 0, err
+			return true
+		}
+	}
+}
+
+// fillPlain is like Conn.fill, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
+// small buffer of its own.
+func (c *Conn) fillPlain() error {
+	if c.start == c.end && c.buf != nil {
+		c.releaseBuffers()
+	}
+	if c.buf == nil {
+		if c.partial == nil {
+			c.partial = make([]byte, maxPartial)
+		}
+		n, err := c.net.Read(c.partial)
+		if n == 0 {
+			return err
+		}
+		c.getBuffer()
+		c.start, c.end = 0, copy(c.buf, c.partial[:n])
+		return nil
+	}
+	n, err := c.net.Read(c.buf[c.end:])
+	c.end += n
+	if n > 0 {
+		return nil
+	}
+	return err
+}
+
+// nextFrame returns the next complete request without its size, or nil if more must be read first. In that case it makes
+// room in buf for the rest of the frame.
+func (c *Conn) nextFrame() ([]byte, error) {
+	have := c.end - c.start
+	if have < 4 {
+		return nil, c.makeRoom(4)
+	}
+	size := int(int32(binary.BigEndian.Uint32(c.buf[c.start:])))
+	if c.gate != nil {
+		if err := c.frameSize(size); err != nil {
+			return nil, err
+		}
+	} else if err := c.requestSize(size); err != nil {
+		return nil, err
+	}
+	if have >= 4+size {
+		frame := c.buf[c.start+4 : c.start+4+size]
+		c.start += 4 + size
+		c.largestFrame = max(c.largestFrame, 4+size)
+		return frame, nil
+	}
+	if c.restricted() {
+		return nil, c.makeSmallRoom(4 + size)
+	}
+	return nil, c.makeRoom(4 + size)
+}
+
+// hasFrame reports whether the next request has arrived completely.
+func (c *Conn) hasFrame() bool {
+	have := c.end - c.start
+	if have < 4 {
+		return false
+	}
+	size := int(int32(binary.BigEndian.Uint32(c.buf[c.start:])))
+	return size >= 0 && have-4 >= size
+}
+
+// restricted reports whether the client has not authenticated yet. Such a client gets no pooled buffer, but only as much
+// memory as the bytes that it sends need.
+func (c *Conn) restricted() bool { return c.gate != nil && !c.gate.Serves() }
+
+// getBuffer gets a buffer for the connection to read into.
+func (c *Conn) getBuffer() {
+	if c.restricted() {
+		c.buf = make([]byte, maxPartial)
+		return
+	}
+	if c.buffer = c.server.buffers.get(); c.buffer == nil {
+		c.buf = make([]byte, smallBufferSize)
+		return
+	}
+	c.buf = c.buffer.bytes
+}
+
+// makeSmallRoom is makeRoom for a client that has not authenticated.
+func (c *Conn) makeSmallRoom(size int) error {
+	have := c.end - c.start
+	if c.buf == nil || c.start+size <= len(c.buf) || c.end < len(c.buf) {
+		return nil
+	}
+	if c.start > 0 && have+min(size-have, maxPartial/2) <= len(c.buf) {
+		copy(c.buf, c.buf[c.start:c.end])
+		c.start, c.end = 0, have
+		return nil
+	}
+	room := min(size, max(2*have, maxPartial))
+	if !c.server.unauthenticated.takeMemory(c.address(), room) {
+		return badFrame("the unauthenticated clients of this address have reached their memory limit")
+	}
+	bigger := make([]byte, room)
+	copy(bigger, c.buf[c.start:c.end])
+	c.releaseBuffers()
+	c.buf, c.start, c.end, c.charged = bigger, 0, have, room
+	return nil
+}
+
+// requestSize returns an error if a request must not have this size.
+func (c *Conn) requestSize(size int) error {
+	if size <= 0 || size > c.server.options.MaxRequestBytes {
+		return badFrame("the size of a request is %d, which is not between 1 and socket.request.max.bytes=%d",
+			size, c.server.options.MaxRequestBytes)
+	}
+	return nil
+}
+
+// makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows to at most twice
+// the bytes that have arrived, or to the size of the largest earlier frame. A client therefore cannot make the broker
+// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see arrivals.
+func (c *Conn) makeRoom(size int) error {
+	if c.buf == nil || c.start+size <= len(c.buf) {
+		return nil
+	}
+	have := c.end - c.start
+	if c.start > 0 && (have < keyEnd || have+min(size-have, bufferSize/2) <= len(c.buf)) {
+		copy(c.buf, c.buf[c.start:c.end])
+		c.start, c.end = 0, have
+		return nil
+	}
+	if c.end < len(c.buf) {
+		return nil // fill the existing buffer first
+	}
+	if err := c.admitArrival(size); err != nil {
+		return err
+	}
+	var bigger []byte
+	if size <= bufferSize || c.server.buffers.exhausted() {
+		bigger = make([]byte, min(size, max(2*have, smallBufferSize)))
+	} else {
+		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))
+	}
+	if c.arrival.size > 0 {
+		// Limit the buffer to this frame, so that no bytes of the next request are read into it. They would keep this large
+		// buffer in use while that request waits for its own memory.
+		bigger = bigger[:min(size, len(bigger))]
+	}
+	copy(bigger, c.buf[c.start:c.end])
+	c.releaseBuffers()
+	c.buf, c.start, c.end = bigger, 0, have
+	return nil
+}
+
+// dropLargeBuffer switches back to a pooled buffer after a frame that needed a larger one, or that arrived while the pool
+// was exhausted. If the pool is still exhausted, it switches to a smaller allocated buffer.
+func (c *Conn) dropLargeBuffer() {
+	if c.buffer != nil || c.buf == nil {
+		return
+	}
+	defer c.releaseArrival()
+	rest := c.buf[c.start:c.end]
+	if len(rest) > bufferSize/2 {
+		return
+	}
+	if len(rest) == 0 {
+		c.releaseBuffers()
+		c.start, c.end = 0, 0
+		return
+	}
+	next, smaller := c.server.buffers.get(), []byte(nil)
+	switch {
+	case next != nil:
+		smaller = next.bytes
+	case len(c.buf) <= smallBufferSize || len(rest) > len(c.buf)/2:
+		return
+	default:
+		smaller = make([]byte, max(len(rest), smallBufferSize))
+	}
+	copy(smaller, rest)
+	c.releaseBuffers()
+	c.buffer, c.buf, c.start, c.end = next, smaller, 0, len(rest)
+}
+
+func (c *Conn) releaseBuffers() {
+	if c.buffer != nil {
+		c.buffer.put()
+		c.buffer = nil
+	} else if c.buf != nil {
+		PutBuffer(c.buf)
+	}
+	if c.charged > 0 {
+		c.server.unauthenticated.giveMemory(c.address(), c.charged)
+		c.charged = 0
+	}
+	c.buf = nil
+}
+
+// HasNextRequest reports whether the next request has arrived completely. If so, the handler may hold the current request
+// back and process both together. It always returns false if the connection is not using a pooled buffer, because other
+// buffers must be released soon.
+func (c *Conn) HasNextRequest() bool { return c.buffer != nil && c.hasFrame() }

@@ -1,0 +1,74 @@
+package network
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"testing"
+	"time"
+)
+
+// largeFrame is a request of key 0 with a body of so many bytes.
+func largeFrame(correlationID int32, body int) []byte {
+	b := append(request(0, correlationID), make([]byte, body)...)
+	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
+	return b
+}
+
+func readResponse(t *testing.T, conn net.Conn, correlationID int32) {
+	t.Helper()
+	var response [8]byte
+	if _, err := io.ReadFull(conn, response[:]); err != nil || int32(binary.BigEndian.Uint32(response[4:])) != correlationID {
+		t.Fatalf("% x %v, want the answer to %d", response, err, correlationID)
+	}
+}
+
+// A large request for which there is no memory is not read. Small requests are still served, and the client that waits
+// does not count as slow.
+func TestLargeRequestsWaitForMemory(t *testing.T) {
+	s, address := startServer(t, correlations{})
+	s.Configure(Settings{MaxConnections: 10, MaxConnectionsPerIP: 10, MaxConnectionCreationRate: 1000, ConnectionsMaxIdle: -1})
+	dial := func() net.Conn {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		conn.SetDeadline(time.Now().Add(time.Minute))
+		return conn
+	}
+	pool := s.arrivals.pools[largeLane]
+	awaitWaiting := func() {
+		for pool.waiting.Load() == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	pool.acquire(pool.limit)
+	large, small := dial(), dial()
+	go func() {
+		large.Write(request(0, 0))
+		for id := range int32(3) {
+			large.Write(largeFrame(1+id, 3<<20))
+		}
+	}()
+	readResponse(t, large, 0) // what is answered does not wait
+	awaitWaiting()
+	s.Testing().Sweep(time.Hour)
+	small.Write(largeFrame(0, largeRequest/2))
+	readResponse(t, small, 0)
+	if held := pool.Held(); held != pool.limit {
+		t.Errorf("%d bytes are held, not %d: a small request counts", held, pool.limit)
+	}
+	pool.Release(pool.limit)
+	for id := range int32(3) {
+		readResponse(t, large, 1+id)
+	}
+	pool.acquire(pool.limit)
+	large.Write(largeFrame(4, 3<<20)[:largeRequest/8])
+	awaitWaiting()
+	large.Close()
+	pool.Release(pool.limit)
+	for s.Testing().Connections() > 1 || pool.Held() > 0 {
+		time.Sleep(time.Millisecond)
+	}
+}

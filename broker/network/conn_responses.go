@@ -1,0 +1,258 @@
+package network
+
+import (
+	"net"
+	"time"
+)
+
+// enqueue appends r to the request queue, which determines the order of responses. It first waits while the connection has
+// too many requests in flight or too many unsent bytes. A request that has reserved memory from Server.Memory skips the
+// wait, because it already waited before reserving.
+func (c *Conn) enqueue(r *Request) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r.admitted == 0 {
+		c.awaitRoomLocked()
+	}
+	if c.closed {
+		return net.ErrClosed
+	}
+	if c.tail == nil {
+		c.head = r
+	} else {
+		c.tail.next = r
+	}
+	c.tail = r
+	c.inFlight++
+	c.inline = r
+	return nil
+}
+
+func (c *Conn) awaitRoom() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.awaitRoomLocked()
+}
+
+// awaitRoomLocked waits while the connection has too many requests in flight or too many unsent bytes.
+func (c *Conn) awaitRoomLocked() {
+	flushed := false
+	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeld()) && !c.closed {
+		if !flushed {
+			c.unlocked(c.handler.Flush)
+			flushed = true
+			continue
+		}
+		c.inline = nil
+		if c.writing || c.out.empty() {
+			c.room.Wait()
+			continue
+		}
+		c.beginWritingLocked()
+		c.unlocked(func() { c.writeLoop() })
+	}
+}
+
+// unlocked releases mu, calls f, and locks mu again, even if f panics.
+func (c *Conn) unlocked(f func()) {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	f()
+}
+
+// maxHeld returns how many bytes of responses the connection may hold in memory.
+func (c *Conn) maxHeld() int {
+	if c.server.buffers.exhausted() {
+		return scarceUnsentMemory
+	}
+	return maxUnsentMemory
+}
+
+// complete marks r as answered. Its answer is sent after those of all earlier requests. If the handler answered in the
+// reading goroutine, that goroutine sends the answer once it has parsed everything that has arrived. Otherwise complete
+// starts a goroutine that writes.
+func (c *Conn) complete(r *Request) {
+	if r.intercept != nil {
+		r.intercepted()
+		return
+	}
+	held := r.held()
+	c.mu.Lock()
+	admitted := r.admitted
+	r.admitted = 0
+	c.held += held
+	r.done = true
+	r.onClose = nil
+	if c.head == r {
+		c.drainLocked()
+		if c.inline != r {
+			c.startWriterLocked()
+		}
+	}
+	c.mu.Unlock()
+	c.server.Memory.Release(admitted)
+}
+
+// ReplyAll sends the responses to requests that the handler has deferred in order to batch them. The requests must have no
+// reserved memory and no attachments, and the Encoded field of each must be a complete frame. Only the connection's
+// [ConnHandler] may call it.
+func (c *Conn) ReplyAll(answered []*Request) {
+	if len(answered) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range answered {
+		c.held += r.held()
+		r.done = true
+		r.onClose = nil
+	}
+	if c.head.done {
+		c.drainLocked()
+	}
+}
+
+// hangUpAfter closes the connection once the answers before r are sent.
+func (c *Conn) hangUpAfter(r *Request) {
+	c.ending.Store(true)
+	c.mu.Lock()
+	if c.hangUp == nil {
+		c.hangUp = r
+	}
+	c.mu.Unlock()
+	c.complete(r)
+}
+
+// drainLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
+func (c *Conn) drainLocked() {
+	now := time.Now()
+	var finished finishedRequests
+	for r := c.head; r != nil && r.done; r = c.head {
+		if c.closed || c.out.hangUp {
+			c.held -= r.held()
+			c.addConverted(-r.converted)
+			r.releaseAttachments()
+		} else {
+			c.unsent += c.out.add(r)
+			if c.hangUp == r {
+				c.out.hangUp = true
+			}
+		}
+		c.head = r.next
+		if c.head == nil {
+			c.tail = nil
+		}
+		c.inFlight--
+		if !r.uncounted {
+			finished.add(&c.server.Metrics, r, now)
+		}
+		r.reset()
+		requests.Put(r)
+	}
+	finished.tell(&c.server.Metrics)
+	c.room.Signal()
+}
+
+// held returns how many bytes of the response are in memory. Regions of log files do not count.
+func (r *Request) held() int {
+	n := len(r.Encoded)
+	for i := range r.Attachments {
+		n += r.Attachments[i].To - r.Attachments[i].From
+	}
+	return n
+}
+
+func (r *Request) releaseAttachments() {
+	for i := range r.Attachments {
+		r.Attachments[i].Region.Release()
+	}
+}
+
+// startWriterLocked starts a goroutine that writes c.out to the socket, unless another one is already writing.
+func (c *Conn) startWriterLocked() {
+	if c.writing || c.out.empty() || c.closed {
+		return
+	}
+	c.beginWritingLocked()
+	c.server.wg.Add(1)
+	go func() {
+		defer c.server.wg.Done()
+		c.writeLoop()
+	}()
+}
+
+// flush makes the handler start the requests that it has held back. It then writes c.out to the socket, unless another
+// goroutine is already writing. It is called by the reading goroutine.
+func (c *Conn) flush() error {
+	c.handler.Flush()
+	c.mu.Lock()
+	c.inline = nil
+	if c.closed {
+		c.mu.Unlock()
+		return net.ErrClosed
+	}
+	if c.writing || c.out.empty() {
+		c.mu.Unlock()
+		return nil
+	}
+	c.beginWritingLocked()
+	c.mu.Unlock()
+	return c.writeLoop()
+}
+
+// beginWritingLocked sets c.writing. It also resets the time of the last write progress. Otherwise, if sweepConnections
+// ran before the first write, it would consider the client stalled.
+func (c *Conn) beginWritingLocked() {
+	c.writing = true
+	c.sent = c.server.coarseNow.Load()
+}
+
+// writeLoop writes until c.out is empty. The caller has set c.writing.
+func (c *Conn) writeLoop() error {
+	for {
+		c.mu.Lock()
+		if c.out.empty() || c.closed {
+			c.writing = false
+			c.room.Signal() // wakes the reading goroutine if it is waiting
+			closed := c.closed
+			c.mu.Unlock()
+			if closed {
+				return net.ErrClosed
+			}
+			return nil
+		}
+		taken := c.out
+		c.out = c.spare
+		c.spare = output{}
+		c.sent = c.server.coarseNow.Load()
+		c.mu.Unlock()
+
+		size, held := taken.size, len(taken.bytes)
+		err := taken.writeTo(c)
+		hangUp := taken.hangUp
+		c.addConverted(-taken.converted)
+		taken.reset()
+
+		c.mu.Lock()
+		c.spare = taken
+		c.unsent -= size
+		c.held -= held
+		c.room.Signal()
+		c.mu.Unlock()
+		c.touch()
+		if err == nil && hangUp {
+			if c.lingers.Load() {
+				c.linger()
+				return net.ErrClosed
+			}
+			err = net.ErrClosed
+		}
+		if err != nil {
+			c.mu.Lock()
+			c.writing = false
+			c.mu.Unlock()
+			c.close()
+			return err
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package network
+
+import (
+	"crypto/tls"
+	"errors"
+	"time"
+)
+
+// errClosingLater ends the read loop of a connection that a timer will close.
+var errClosingLater = errors.New("the connection is about to be closed")
+
+// lingerAt are the delays between the checks of a connection whose last answer has been sent. It is closed when a check
+// finds that the client has closed its side, and at the latest after the last check.
+var lingerAt = [...]time.Duration{20 * time.Millisecond, 80 * time.Millisecond, 300 * time.Millisecond, 600 * time.Millisecond}
+
+// lingerMaxBytes is how much a client may still send between the last answer and the close.
+const lingerMaxBytes = 256 << 10
+
+// closeLater closes the connection after the delay. If there is an answer, it is sent just before closing. During the delay
+// the connection has a timer, but no goroutine and no buffer.
+func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error {
+	c.handler.Flush() // held-back requests point into the buffer that is released below
+	c.start, c.end = 0, 0
+	c.releaseBuffers()
+	if err := c.flush(); err != nil {
+		return err
+	}
+	c.authPending.Store(false)
+	c.server.Timers.Stop(&c.authTimer)
+	c.server.Timers.Start(&c.authTimer, time.Now().Add(delay), func() {
+		if answer == nil {
+			c.close()
+			return
+		}
+		go c.lastAnswer(r, answer) // use a goroutine, because the write may block behind earlier answers
+	})
+	return errClosingLater
+}
+
+// lastAnswer sends an answer and closes the connection.
+func (c *Conn) lastAnswer(r *Request, answer []byte) {
+	if c.enqueue(r) != nil {
+		return
+	}
+	c.server.Metrics.began(r)
+	r.Encoded = append(r.Encoded[:0], answer...)
+	c.lingers.Store(true)
+	c.hangUpAfter(r)
+	c.flush()
+}
+
+// linger closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
+// socket when the client has closed its side or after a second. If the socket were closed with unread bytes in it, the
+// operating system would reset the connection, and the client might never see the answer.
+//
+// The caller has set c.writing, and no goroutine writes to the connection any more.
+func (c *Conn) linger() {
+	if t, ok := c.net.(*tls.Conn); ok {
+		t.SetWriteDeadline(time.Now().Add(time.Second))
+		t.CloseWrite()
+	}
+	if c.tcp == nil || c.tcp.CloseWrite() != nil {
+		c.close()
+		return
+	}
+	c.checkLinger(0, lingerMaxBytes)
+}
+
+// checkLinger discards what the client has sent, and either closes the connection or schedules the next check. The argument
+// n is the index of this check in lingerAt, and the argument left is how many more bytes the client may send.
+func (c *Conn) checkLinger(n, left int) {
+	over := n == len(lingerAt)
+	if !over {
+		left, over = c.discardArrived(left)
+	}
+	c.mu.Lock()
+	closed := c.closed
+	c.mu.Unlock()
+	if over || closed {
+		c.close()
+		return
+	}
+	c.server.Timers.Start(&c.authTimer, time.Now().Add(lingerAt[n]), func() { c.checkLinger(n+1, left) })
+}

@@ -1,0 +1,285 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+// ListenerOptions are what a listener is opened with. Name and Authenticator are required.
+type ListenerOptions struct {
+	Name          string
+	Host          string // empty: all interfaces
+	Port          int    // 0: any free one
+	Authenticator Authenticator
+	// InterBroker exempts the listener from the broker-wide connection limits, unless it is the only listener.
+	InterBroker bool
+
+	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 uses the system's default
+	Backlog            int // socket.listen.backlog.size; 0 uses the system's maximum
+}
+
+// Listener is one bound socket.
+type Listener struct {
+	server        *Server
+	name          string
+	auth          Authenticator
+	authenticates bool // clients have to authenticate, or to do a TLS handshake
+	interBroker   bool
+	net           net.Listener
+	options       ListenerOptions
+	endpoints     string // see Listener.Endpoints; if empty, the listener's own name is used
+	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
+}
+
+// Name returns the listener's name.
+func (l *Listener) Name() string { return l.name }
+
+// Endpoints returns the name of the listener whose addresses are advertised to this listener's clients. That is this
+// listener's own name, except for a [Represented] client.
+func (l *Listener) Endpoints() string { return cmp.Or(l.endpoints, l.name) }
+
+// Addr returns the address that the listener is bound to.
+func (l *Listener) Addr() *net.TCPAddr { return l.net.Addr().(*net.TCPAddr) }
+
+// Open returns how many connections the listener has.
+func (l *Listener) Open() int { return l.server.connections.open(l.name) }
+
+// keepAliveSeconds is how long a connection may be silent before TCP probes it, and also the time between probes. After
+// keepAliveProbes unanswered probes, the client's host is considered gone.
+const (
+	keepAliveSeconds = 15
+	keepAliveProbes  = 9
+)
+
+// Listen binds a socket. Connections are not accepted until [Server.Serve] is called.
+func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, error) {
+	l := &Listener{server: s, name: o.Name, auth: o.Authenticator, authenticates: o.Authenticator.TLS() != nil || o.Authenticator.Gate() != nil,
+		interBroker: o.InterBroker, options: o}
+	if err := l.bind(ctx, o.Port); err != nil {
+		return nil, err
+	}
+	s.connections.add(l.name, l.interBroker)
+	s.listeners = append(s.listeners, l)
+	return l, nil
+}
+
+func (l *Listener) bind(ctx context.Context, port int) error {
+	nl, err := listenConfig(&l.options).Listen(ctx, "tcp", net.JoinHostPort(l.options.Host, strconv.Itoa(port)))
+	if err != nil {
+		return fmt.Errorf("listener %s: %w", l.name, err)
+	}
+	if l.options.Backlog > 0 {
+		setBacklog(nl.(*net.TCPListener), l.options.Backlog)
+	}
+	l.net = nl
+	return nil
+}
+
+// RefuseDuring closes the listeners' sockets, calls wait, and binds them again. A client that connects in between is
+// refused and asks another broker at once; at a bound socket it would wait for an answer. A socket whose port the system
+// chose stays open: no client knows it yet, and another process could get it. RefuseDuring must be called before
+// [Server.Serve], and not concurrently with other methods.
+func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) error) error {
+	var closed []*Listener
+	for _, l := range s.listeners {
+		if l.options.Port != 0 {
+			l.net.Close()
+			closed = append(closed, l)
+		}
+	}
+	if err := wait(ctx); err != nil {
+		return err
+	}
+	for _, l := range closed {
+		if err := l.bind(ctx, l.options.Port); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// accept serves connections until the listener is closed. If the process has no file descriptor left, accept pauses and
+// tries again.
+func (l *Listener) accept() {
+	defer l.server.wg.Done()
+	for {
+		nc, err := l.net.Accept()
+		if err != nil {
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			l.server.logger.Warn("cannot accept a connection", "listener", l.name, "err", err)
+			time.Sleep(50 * time.Millisecond)
+			continue
+		}
+		switch verdict, evict := l.server.connections.admit(l.name, peerAddr(nc)); verdict {
+		case connectionsClosed:
+			nc.Close()
+			return
+		case connectionRefused:
+			l.server.noteRefused(nc)
+			if skipped, ok := l.server.options.Repeats.Say(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
+				l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
+					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
+			}
+			nc.Close()
+		default:
+			if l.server.tooManyFrom(nc) {
+				l.server.connections.gone(l.name, peerAddr(nc))
+				l.server.noteRefused(nc)
+				continue
+			}
+			if l.authenticates && !l.server.unauthenticated.admit(l.server.ctx, l, peerAddr(nc)) {
+				l.server.connections.gone(l.name, peerAddr(nc))
+				l.server.noteRefused(nc)
+				nc.Close()
+				continue
+			}
+			l.server.serve(l, nc)
+			if evict {
+				l.server.closeExcess()
+			}
+		}
+	}
+}
+
+// serve starts a connection's goroutine. It reports false if the server is closing; the connection is closed then.
+func (s *Server) serve(l *Listener, nc net.Conn) bool {
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		if n := s.settings.Load().SendBufferBytes; n > 0 {
+			tcp.SetWriteBuffer(n)
+		}
+	}
+	s.mu.Lock()
+	if s.closing {
+		s.mu.Unlock()
+		if !l.attached {
+			s.connections.gone(l.name, peerAddr(nc))
+		}
+		nc.Close()
+		return false
+	}
+	s.connSeq++
+	c := newConn(s, l, nc, s.connSeq)
+	s.conns[c] = struct{}{}
+	s.wg.Add(1)
+	if l.authenticates {
+		// Do this under s.mu, so that no other goroutine can close the connection and remove it from the lists first.
+		s.unauthenticated.enter(c)
+	}
+	s.mu.Unlock()
+	if !l.attached {
+		s.Metrics.Connections.Add(1)
+	}
+	go func() {
+		defer s.wg.Done()
+		c.serve()
+	}()
+	return true
+}
+
+// peerAddr returns the address of the client. An IPv4 address mapped to IPv6 is returned as IPv4.
+func peerAddr(nc net.Conn) netip.Addr {
+	if addr, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
+		return addr.AddrPort().Addr().Unmap().WithZone("")
+	}
+	return netip.Addr{}
+}
+
+// forget removes a closed connection from the server and from all limits.
+func (s *Server) forget(c *Conn) {
+	s.mu.Lock()
+	_, known := s.conns[c]
+	delete(s.conns, c)
+	s.mu.Unlock()
+	if !known || c.listener.attached {
+		return
+	}
+	s.unauthenticated.leave(c)
+	if c.represents.IsValid() { // constant, now that the connection is not in s.conns
+		s.connections.representedGone(c.listener.name, c.represents)
+		return
+	}
+	s.connections.gone(c.listener.name, c.address())
+}
+
+// closeExcess closes connections beyond max.connections, the least recently active first. Connections of the
+// inter-broker listener are spared if there are other listeners.
+func (s *Server) closeExcess() {
+	excess := s.connections.excess()
+	if excess <= 0 {
+		return
+	}
+	var candidates []*Conn
+	s.mu.Lock()
+	for c := range s.conns {
+		if !c.listener.attached && (!c.listener.interBroker || len(s.listeners) == 1) {
+			candidates = append(candidates, c)
+		}
+	}
+	s.mu.Unlock()
+	slices.SortFunc(candidates, func(x, y *Conn) int { return cmp.Compare(x.lastActive.Load(), y.lastActive.Load()) })
+	for _, c := range candidates[:min(excess, len(candidates))] {
+		c.logger().Info("closing a connection to stay within max.connections")
+		c.close()
+	}
+}
+
+// tick sets the coarse clock. It counts from the start of the server, so changes of the wall clock do not matter.
+func (s *Server) tick() { s.coarseNow.Store(1 + int64(time.Since(s.started)/time.Second)) }
+
+// sweep advances the coarse clock every second, and checks the connections every few seconds.
+func (s *Server) sweep(ctx context.Context) {
+	defer s.wg.Done()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for n := 0; ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			s.tick()
+		}
+		s.sweepArrivals(s.coarseNow.Load())
+		most := s.settings.Load().ConnectionsMaxIdle
+		if most < 0 {
+			most = time.Minute
+		}
+		if n%max(1, min(10, int(most/(4*time.Second)))) == 0 {
+			s.sweepConnections(s.coarseNow.Load())
+		}
+	}
+}
+
+// maxLingering is how many refused connections are kept open for their delay. Further ones are closed at once, so that a
+// flood of connections does not use up our file descriptors.
+const maxLingering = 1000
+
+// tooManyFrom applies the connection creation quota of the client's address (KIP-612), and reports whether the connection
+// exceeds it. As in Apache Kafka, such a connection is not closed at once but after a delay of at most one quota window.
+// This slows down clients that connect again as soon as they are refused.
+func (s *Server) tooManyFrom(nc net.Conn) bool {
+	d := s.handler.ConnectionDelay(peerAddr(nc))
+	if d == 0 {
+		return false
+	}
+	if s.lingering.Add(1) > maxLingering {
+		s.lingering.Add(-1)
+		nc.Close()
+		return true
+	}
+	time.AfterFunc(d, func() {
+		s.lingering.Add(-1)
+		nc.Close()
+	})
+	return true
+}

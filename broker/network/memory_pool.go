@@ -1,0 +1,106 @@
+package network
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
+// queued.max.request.bytes or, if that is not set, a default (see requestMemory). A connection whose next request does not
+// fit stops reading until other requests have been answered. A request is always admitted if the pool is otherwise empty.
+//
+// Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
+// field turn may acquire memory.
+type MemoryPool struct {
+	limit    int64
+	oneLimit int64 // the limit for a single request
+	held     atomic.Int64
+
+	waiting atomic.Int32
+	mu      sync.Mutex
+	room    sync.Cond
+	closed  bool
+	// The ticket number that is admitted next, and the next ticket number to hand out.
+	turn, nextTurn uint64
+}
+
+func newMemoryPool(limit, oneLimit int64) *MemoryPool {
+	p := &MemoryPool{limit: limit, oneLimit: oneLimit}
+	p.room.L = &p.mu
+	return p
+}
+
+// acquire waits until size bytes fit. Requests are admitted in arrival order, so that small requests cannot starve a large
+// one.
+func (p *MemoryPool) acquire(size int64) {
+	if p.tryAcquire(size) {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiting.Add(1)
+	turn := p.nextTurn
+	p.nextTurn++
+	for !p.closed && (turn != p.turn || !p.take(size)) {
+		p.room.Wait()
+	}
+	p.turn++
+	p.waiting.Add(-1)
+	p.room.Broadcast()
+}
+
+// tryAcquire reserves size bytes without waiting, if they fit and no other request is waiting.
+func (p *MemoryPool) tryAcquire(size int64) bool { return p.waiting.Load() == 0 && p.take(size) }
+
+func (p *MemoryPool) take(size int64) bool {
+	for {
+		held := p.held.Load()
+		if held > 0 && held+size > p.limit {
+			return false
+		}
+		if p.held.CompareAndSwap(held, held+size) {
+			return true
+		}
+	}
+}
+
+// add reserves size bytes without waiting, even beyond the limit. It is for a response that grows. Other requests then have
+// to wait.
+func (p *MemoryPool) add(size int64) { p.held.Add(size) }
+
+// HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
+// other request is waiting for memory and at least half of the pool is free. Long-waiting requests therefore never hold
+// more than half.
+func (p *MemoryPool) HasRoomToWait() bool {
+	return p.waiting.Load() == 0 && p.held.Load() <= p.limit/2
+}
+
+// Release returns reserved memory to the pool.
+func (p *MemoryPool) Release(size int64) {
+	if size == 0 {
+		return
+	}
+	p.held.Add(-size)
+	if p.waiting.Load() > 0 {
+		p.mu.Lock()
+		p.room.Broadcast()
+		p.mu.Unlock()
+	}
+}
+
+// close admits all waiting requests.
+func (p *MemoryPool) close() {
+	p.mu.Lock()
+	p.closed = true
+	p.room.Broadcast()
+	p.mu.Unlock()
+}
+
+// Limit returns how many bytes all requests may hold together.
+func (p *MemoryPool) Limit() int64 { return p.limit }
+
+// Held returns how many bytes all requests hold now.
+func (p *MemoryPool) Held() int64 { return p.held.Load() }
+
+// DecodeLimit returns how many bytes a single request may hold. It fits the 32-bit int in which decoders count.
+func (p *MemoryPool) DecodeLimit() int { return int(min(p.oneLimit, 1<<31-1)) }

@@ -1,0 +1,53 @@
+package network
+
+import (
+	"math"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLargeRequestIsNotPassedBySmallOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newMemoryPool(100, 100)
+		done := make(chan struct{})
+		var small sync.WaitGroup
+		for i := range 4 {
+			small.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond) // so that some of the memory is always held
+				for {
+					select {
+					case <-done:
+						return
+					default:
+					}
+					p.acquire(30)
+					time.Sleep(3 * time.Millisecond)
+					p.Release(30)
+				}
+			})
+		}
+		time.Sleep(20 * time.Millisecond)
+		began := time.Now()
+		p.acquire(90)
+		if waited := time.Since(began); waited > 10*time.Millisecond {
+			t.Errorf("a request of 90 of 100 has waited for %v", waited)
+		}
+		p.Release(90)
+		close(done)
+		small.Wait()
+	})
+}
+
+func TestRequestsLeaveHalfOfTheMemoryLimit(t *testing.T) {
+	for _, tt := range []struct{ configured, processLimit, all, one int64 }{
+		{0, math.MaxInt64, 512 << 20, 512 << 20},
+		{0, 200 << 20, 100 << 20, 512 << 20}, // a request that is alone is not refused
+		{300 << 20, 200 << 20, 300 << 20, 300 << 20},
+	} {
+		if all, one := requestMemory(tt.configured, 100<<20, tt.processLimit); all != tt.all || one != tt.one {
+			t.Errorf("%d bytes configured, a limit of %d: %d for all, %d for one", tt.configured, tt.processLimit, all, one)
+		}
+	}
+}

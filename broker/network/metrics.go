@@ -1,0 +1,109 @@
+package network
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// LatencyBuckets are the upper bounds of the request latency histogram.
+var LatencyBuckets = [...]time.Duration{
+	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
+	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond,
+	25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond,
+	500 * time.Millisecond, time.Second, 5 * time.Second, 30 * time.Second,
+}
+
+// MaxAPIKey is an exclusive upper bound on API keys.
+const MaxAPIKey = 128
+
+// Metrics holds the counters of a server. Counters only grow.
+type Metrics struct {
+	APIs [MaxAPIKey]APIMetrics // by key
+
+	SendfileBytes      atomic.Int64 // bytes of log files that were sent by sendfile
+	Connections        atomic.Int64 // accepted since the start
+	RefusedConnections atomic.Int64 // refused by a connection limit
+	BadFrames          atomic.Int64
+	SlowRequests       atomic.Int64 // connections closed because a request arrived too slowly
+	StalledAnswers     atomic.Int64 // connections closed because the client did not read its responses
+	Panics             atomic.Int64 // panics that ended a connection
+
+	Authentications       atomic.Int64 // successful authentications
+	FailedAuthentications atomic.Int64
+	ExpiredSessions       atomic.Int64
+}
+
+// versionSlots is one more than the number of versions that are counted separately. The last slot counts all higher
+// versions, such as those of a newer client's ApiVersions request.
+const versionSlots = 25
+
+// APIMetrics holds the request counts and latencies of one API.
+type APIMetrics struct {
+	Versions [versionSlots]atomic.Int64 // requests by version
+	Nanos    atomic.Int64
+	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
+}
+
+func (m *Metrics) began(r *Request) { m.APIs[r.Key].began(r.Version) }
+
+func (a *APIMetrics) began(version int16) {
+	a.Versions[min(int(uint16(version)), versionSlots-1)].Add(1)
+}
+
+// Requests returns how many requests there were, of all versions.
+func (a *APIMetrics) Requests() (n int64) {
+	for i := range a.Versions {
+		n += a.Versions[i].Load()
+	}
+	return n
+}
+
+// Finished returns how many requests were answered.
+func (a *APIMetrics) Finished() (n int64) {
+	for i := range a.Buckets {
+		n += a.Buckets[i].Load()
+	}
+	return n
+}
+
+// InFlight returns how many requests have begun but not finished.
+func (a *APIMetrics) InFlight() int64 {
+	finished := a.Finished() // read first, so that the difference cannot be negative
+	return a.Requests() - finished
+}
+
+// finishedRequests batches the metric updates for requests whose responses have moved to the connection's output.
+// Consecutive requests with the same API and latency bucket are added to the metrics in one step.
+type finishedRequests struct {
+	key, bucket int
+	countedIn   *APIMetrics // see Request.CountIn
+	count       int64
+	nanos       int64
+}
+
+func (f *finishedRequests) add(m *Metrics, r *Request, now time.Time) {
+	took := now.Sub(r.Received)
+	bucket := 0
+	for bucket < len(LatencyBuckets) && took > LatencyBuckets[bucket] {
+		bucket++
+	}
+	if f.count > 0 && (f.key != int(r.Key) || f.bucket != bucket || f.countedIn != r.countedIn) {
+		f.tell(m)
+	}
+	f.key, f.bucket, f.countedIn = int(r.Key), bucket, r.countedIn
+	f.count++
+	f.nanos += int64(took)
+}
+
+func (f *finishedRequests) tell(m *Metrics) {
+	if f.count == 0 {
+		return
+	}
+	for _, a := range [...]*APIMetrics{&m.APIs[f.key], f.countedIn} {
+		if a != nil {
+			a.Nanos.Add(f.nanos)
+			a.Buckets[f.bucket].Add(f.count)
+		}
+	}
+	f.count, f.nanos = 0, 0
+}

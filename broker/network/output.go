@@ -1,0 +1,270 @@
+package network
+
+import (
+	"errors"
+	"math/bits"
+	"syscall"
+
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// sendfileSlice is how many bytes one sendfile call may send. It is large enough that the cost of the calls does not matter,
+// and small enough that a fast client does not block the poller's callback for long. Smaller slices cost up to a third more
+// processor time, and writing from a memory-mapped file instead costs up to 50% more.
+const sendfileSlice = 256 << 10
+
+// errRegionShort means that a log file ended before the end of a region that it should contain.
+var errRegionShort = errors.New("a log file is shorter than its index says")
+
+// output is a sequence of responses waiting to be written to a socket: encoded bytes, interleaved with regions of log files.
+type output struct {
+	bytes     []byte
+	buffer    *buffer      // the pooled buffer that backs the slice above, or nil
+	regions   []Attachment // their At fields are positions in the slice above
+	size      int          // total size, including regions
+	converted int64        // memory reserved for down-converted records; see Request.ReserveConverted
+	hangUp    bool         // close the connection after this output has been sent
+}
+
+func (o *output) empty() bool { return o.size == 0 && !o.hangUp }
+
+// maxKeptOutput is the size up to which a connection keeps its output buffer while there are no answers. Larger outputs
+// use a pooled buffer.
+const maxKeptOutput = 4 << 10
+
+// add appends the answer of r, taking over its regions, and returns its size.
+func (o *output) add(r *Request) (size int) {
+	o.makeRoom(r.held(), &r.Conn.server.buffers)
+	done := 0
+	size = len(r.Encoded)
+	for i := range r.Attachments {
+		a := &r.Attachments[i]
+		size += a.Size()
+		o.bytes = append(o.bytes, r.Encoded[done:a.At]...)
+		done = a.At
+		if a.Region.Size() == 0 {
+			o.bytes = append(o.bytes, r.Scratch[a.From:a.To]...)
+			continue
+		}
+		o.regions = append(o.regions, Attachment{At: len(o.bytes), Region: a.Region})
+		a.Region = log.Region{} // so that it is released only once
+	}
+	o.bytes = append(o.bytes, r.Encoded[done:]...)
+	o.size += size
+	o.converted += r.converted
+	return size
+}
+
+// makeRoom makes room for n more bytes. Unlike growing by append, it returns the old buffers to their pools.
+func (o *output) makeRoom(n int, stock *bufferPool) {
+	need := len(o.bytes) + n
+	switch {
+	case need <= cap(o.bytes):
+	case need <= maxKeptOutput:
+		o.bytes = append(make([]byte, 0, max(maxKeptOutput/8, 1<<bits.Len(uint(need-1)))), o.bytes...)
+	case need <= bufferSize:
+		if o.buffer = stock.get(); o.buffer != nil {
+			o.bytes = append(o.buffer.bytes[:0], o.bytes...)
+		} else {
+			o.bytes = append(make([]byte, 0, min(max(need, 2*cap(o.bytes)), bufferSize)), o.bytes...)
+		}
+	default:
+		var bigger []byte
+		if stock.exhausted() {
+			bigger = append(make([]byte, 0, max(need, len(o.bytes)*3/2)), o.bytes...)
+		} else {
+			bigger = append(GetBuffer(need)[:0], o.bytes...)
+		}
+		o.dropBytes()
+		o.bytes = bigger
+	}
+}
+
+// dropBytes returns the buffer to its pool, or empties it if it is small enough to be kept.
+func (o *output) dropBytes() {
+	switch {
+	case o.buffer != nil:
+		o.buffer.put()
+	case cap(o.bytes) <= maxKeptOutput:
+		o.bytes = o.bytes[:0]
+		return
+	default:
+		PutBuffer(o.bytes)
+	}
+	o.buffer, o.bytes = nil, nil
+}
+
+// release drops the output without sending it.
+func (o *output) release() {
+	for i := range o.regions {
+		o.regions[i].Region.Release()
+	}
+	o.regions = o.regions[:0]
+	o.reset()
+}
+
+// reset empties an output that writeTo has sent. It does not keep large buffers.
+func (o *output) reset() {
+	clear(o.regions)
+	o.regions = o.regions[:0]
+	o.dropBytes()
+	if cap(o.regions) > 64 {
+		o.regions = nil
+	}
+	o.size, o.converted, o.hangUp = 0, 0, false
+}
+
+// writeTo sends the output. It releases all regions, also after an error.
+func (o *output) writeTo(c *Conn) error {
+	sent := 0
+	for i := range o.regions {
+		a := &o.regions[i]
+		if err := c.write(o.bytes[sent:a.At], true); err != nil {
+			o.releaseFrom(i)
+			return err
+		}
+		sent = a.At
+		err := c.writeRegion(&a.Region)
+		a.Region.Release()
+		if err != nil {
+			o.releaseFrom(i + 1)
+			return err
+		}
+	}
+	return c.write(o.bytes[sent:], false)
+}
+
+func (o *output) releaseFrom(i int) {
+	for ; i < len(o.regions); i++ {
+		o.regions[i].Region.Release()
+	}
+}
+
+// sender is the state of a connection's writer, of which there is only one at a time. The functions for the socket's
+// poller are created once, so that writing allocates nothing.
+type sender struct {
+	conn     *Conn
+	bytesFn  func(fd uintptr) bool
+	regionFn func(fd uintptr) bool
+	bytes    []byte // left to send
+	src      int    // the descriptor of the log file being sent
+	pos      int64  // position in that file
+	left     int    // bytes of the region left to send
+	err      error
+}
+
+func (s *sender) init(c *Conn) {
+	s.conn = c
+	s.bytesFn, s.regionFn = s.tryBytes, s.tryRegion
+}
+
+// write sends b. If more is true, other data follows at once, so the kernel should not send a packet for a response
+// header alone.
+func (c *Conn) write(b []byte, more bool) error {
+	if len(b) == 0 {
+		return nil
+	}
+	if c.raw == nil || !more {
+		for len(b) > bufferSize {
+			if _, err := c.net.Write(b[:bufferSize]); err != nil {
+				return err
+			}
+			b = b[bufferSize:]
+			c.progressed()
+		}
+		_, err := c.net.Write(b)
+		return err
+	}
+	s := &c.send
+	s.bytes, s.err = b, nil
+	err := c.raw.Write(s.bytesFn)
+	s.bytes = nil
+	if err != nil {
+		return err
+	}
+	return s.err
+}
+
+// tryBytes sends as many bytes as the socket accepts. It returns false if Go's network poller must wait until the socket is
+// writable again.
+func (s *sender) tryBytes(fd uintptr) bool {
+	for len(s.bytes) > 0 {
+		n, err := sendMore(int(fd), s.bytes)
+		switch err {
+		case nil:
+			s.bytes = s.bytes[n:]
+		case syscall.EINTR:
+		case syscall.EAGAIN:
+			s.conn.progressed()
+			return false
+		default:
+			s.err = err
+			return true
+		}
+	}
+	return true
+}
+
+// writeRegion sends a region of a log file: by sendfile where the transport is a bare
+// socket, so that its bytes never enter this process, else through a pooled buffer.
+func (c *Conn) writeRegion(region *log.Region) error {
+	if c.raw == nil {
+		return c.copyRegion(region)
+	}
+	file := region.File()
+	if file == nil {
+		return c.copyRegion(region)
+	}
+	s := &c.send
+	s.src, s.pos, s.left, s.err = int(file.Fd()), region.Pos(), int(region.Size()), nil
+	err := c.raw.Write(s.regionFn)
+	c.server.Metrics.SendfileBytes.Add(region.Size() - int64(s.left))
+	if err != nil {
+		return err
+	}
+	return s.err
+}
+
+// tryRegion is like tryBytes, but sends a region of a log file.
+func (s *sender) tryRegion(fd uintptr) bool {
+	for s.left > 0 {
+		n, err := sendFile(int(fd), s.src, &s.pos, min(s.left, sendfileSlice))
+		switch {
+		case err == syscall.EINTR:
+		case err == syscall.EAGAIN:
+			s.conn.progressed()
+			return false
+		case err != nil:
+			s.err = err
+			return true
+		case n == 0:
+			s.err = errRegionShort
+			return true
+		default:
+			s.left -= n
+		}
+	}
+	return true
+}
+
+func (c *Conn) copyRegion(region *log.Region) error {
+	var buf []byte
+	if buffer := c.server.buffers.get(); buffer != nil {
+		defer buffer.put()
+		buf = buffer.bytes
+	} else {
+		buf = make([]byte, smallBufferSize)
+	}
+	for at := int64(0); at < region.Size(); {
+		n, err := region.ReadAt(buf[:min(int64(len(buf)), region.Size()-at)], at)
+		if n == 0 && err != nil {
+			return err
+		}
+		if _, err := c.net.Write(buf[:n]); err != nil {
+			return err
+		}
+		c.progressed()
+		at += int64(n)
+	}
+	return nil
+}

@@ -1,0 +1,189 @@
+package network
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Request is one request, from its first byte to the last byte of its response. It is also the request's entry in its
+// connection's queue. The struct is reused after the response has been handed to the socket writer.
+//
+// A handler calls exactly one of Reply, ReplyEncoded, ReplyNothing or HangUp, at once or
+// later, from any goroutine, and does not touch the request afterwards.
+type Request struct {
+	Conn          *Conn
+	API           *API
+	Session       *Session // the client's session at the moment when the request started
+	Key           int16
+	Version       int16
+	CorrelationID int32
+	ClientID      string
+	Received      time.Time
+	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
+	Exempt        bool          // set by the handler: the request does not count against the request-time quota
+
+	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
+	// must copy what it needs later.
+	Body []byte
+	Msg  kmsg.Request // the decoded body, for APIs that kmsg decodes
+
+	// The response. Encoded holds the frame, starting with its size. Each attachment is inserted at its position At, and
+	// is included in that size.
+	Encoded     []byte
+	Attachments []Attachment
+	Scratch     []byte // holds the bytes of attachments that are not regions of log files
+
+	Budget // the cost of the response so far; see Charge
+
+	// onClose, if set, is called when the connection closes before the answer, with no
+	// lock held; it runs at most once. Guarded by conn.mu.
+	onClose func()
+
+	intercept func() // see InterceptAnswer
+
+	countedIn *APIMetrics // see CountIn
+
+	converted int64 // bytes reserved for down-converted records; see ReserveConverted
+
+	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
+
+	next     *Request // the next request in the connection's queue; guarded by conn.mu
+	done     bool     // answered; guarded by conn.mu
+	admitted int64    // bytes of memory this request holds; guarded by conn.mu once it is in the queue
+}
+
+// Attachment is a part of a response that is not copied into Request.Encoded, but inserted when the response is sent. It is
+// either a region of a log file or a part of Request.Scratch.
+type Attachment struct {
+	At       int // position in Encoded at which it is inserted
+	Region   log.Region
+	From, To int // the range in Request.Scratch, used if Region is empty
+}
+
+// Size returns how many bytes go into the answer.
+func (a *Attachment) Size() int { return int(a.Region.Size()) + a.To - a.From }
+
+var requests = sync.Pool{New: func() any { return new(Request) }}
+
+// Context returns the context for work done for the request. It ends when the server stops.
+func (r *Request) Context() context.Context { return r.Conn.server.ctx }
+
+// Reply answers with resp, whose version is set here.
+func (r *Request) Reply(resp kmsg.Response) {
+	resp.SetVersion(r.Version)
+	r.Conn.handler.BeforeReply(r, resp)
+	r.Encoded = r.BeginResponse(resp.IsFlexible())
+	r.Encoded = resp.AppendTo(r.Encoded)
+	r.ReplyEncoded()
+}
+
+// BeginResponse resets the response buffer, appends four bytes for the size and the response header, and returns the buffer.
+func (r *Request) BeginResponse(flexible bool) []byte {
+	b := append(r.Encoded[:0], 0, 0, 0, 0)
+	b = binary.BigEndian.AppendUint32(b, uint32(r.CorrelationID))
+	if flexible && r.Key != int16(kmsg.ApiVersions) {
+		b = append(b, 0) // no tagged fields
+	}
+	return b
+}
+
+// ReplyEncoded answers with Encoded and Attachments. Encoded begins with four bytes for the
+// size, as BeginResponse leaves them.
+func (r *Request) ReplyEncoded() {
+	size := len(r.Encoded) - 4
+	for i := range r.Attachments {
+		size += r.Attachments[i].Size()
+	}
+	binary.BigEndian.PutUint32(r.Encoded, uint32(size))
+	r.Conn.complete(r)
+}
+
+// ReplyNothing ends a request that has no answer, a produce with acks=0.
+func (r *Request) ReplyNothing() {
+	r.Encoded = r.Encoded[:0]
+	r.Conn.complete(r)
+}
+
+// HangUp ends the request by closing its connection, as Kafka does for errors that no response can carry.
+func (r *Request) HangUp(reason error) {
+	r.intercept = nil
+	r.Conn.reportFault(reason)
+	r.Encoded = r.Encoded[:0]
+	r.Conn.logger().Warn("closing the connection", "api", r.APIName(), "version", r.Version,
+		"correlationId", r.CorrelationID, "clientId", r.ClientID, "reason", reason)
+	r.Conn.hangUpAfter(r)
+}
+
+// CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it answers.
+func (r *Request) CountIn(m *APIMetrics) {
+	m.began(r.Version)
+	r.countedIn = m
+}
+
+// APIName is Kafka's name of the API.
+func (r *Request) APIName() string {
+	if r.API != nil {
+		return r.API.Name
+	}
+	return protocol.APIName(r.Key)
+}
+
+// AcquireMemory waits until size more bytes are available. The request holds them until it is answered. The handler must
+// call it before it returns.
+func (r *Request) AcquireMemory(size int64) {
+	r.Conn.acquireMemory(size)
+	r.Conn.mu.Lock()
+	defer r.Conn.mu.Unlock()
+	r.admitted += size
+}
+
+// maxResponseMemory is how much memory the response to a request of up to 1 MB may take. The limit grows in proportion
+// for larger requests.
+const maxResponseMemory = 20 << 20
+
+// Charge accounts for bytes that are added to the response. They count against the request's Budget and against the memory
+// that all requests share, but Charge never waits. It reports whether the response may grow further; if not, the handler
+// refuses the remaining elements with ErrResponseTooLarge.
+func (r *Request) Charge(size int) bool {
+	r.Spend(size)
+	if size > 0 {
+		r.Conn.server.Memory.add(int64(size))
+		r.Conn.mu.Lock()
+		r.admitted += int64(size)
+		r.Conn.mu.Unlock()
+	}
+	return r.spent < max(maxResponseMemory, maxResponseMemory>>20*len(r.Body))
+}
+
+// ErrResponseTooLarge is the error for the remaining elements of a request once Charge has returned false.
+var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
+
+// DetachMemory drops the decoded message and transfers r's memory reservation to the caller. It returns the number of
+// bytes, which the handler must release when it no longer needs the message. A request that may wait a long time for other
+// clients' requests uses this, so that its reservation does not block those requests.
+func (r *Request) DetachMemory() (admitted int64) {
+	r.Conn.mu.Lock()
+	defer r.Conn.mu.Unlock()
+	admitted, r.admitted, r.Msg = r.admitted, 0, nil
+	return admitted
+}
+
+// reset prepares the request for its next use. It keeps small answer buffers.
+func (r *Request) reset() {
+	encoded, scratch := r.Encoded, r.Scratch
+	if cap(encoded) > 16<<10 {
+		encoded = nil
+	}
+	if cap(scratch) > 64<<10 {
+		scratch = nil
+	}
+	attachments := r.Attachments[:0]
+	clear(r.Attachments)
+	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments}
+}

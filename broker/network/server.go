@@ -1,0 +1,234 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+	"net/netip"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/platform"
+)
+
+// Options of a Server. Handler is required.
+type Options struct {
+	Handler  Handler
+	Settings Settings
+	Logger   *slog.Logger // nil: discards
+	Repeats  Repeats      // rate-limits repeated log lines; if nil, every line is written
+	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
+	// never waits for memory while it is received. The key has not been validated yet. The function may be nil.
+	IsBetweenNodes func(s *Session, key int16) bool
+
+	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
+	RequestMemoryBytes int64 // queued.max.request.bytes; by default there is room for a few of the largest requests
+	// ReservedFiles is how many file descriptors of the process are reserved for logs, checkpoints and the metadata
+	// store. Connections do not use them, whatever max.connections is.
+	ReservedFiles int
+	RateWindow    time.Duration // the sampling window for connection creation rates; default 1 s
+	RateWindows   int           // the number of windows that a rate is averaged over; default 11
+}
+
+// Settings of a Server that can change while it runs, see [Server.Configure].
+type Settings struct {
+	MaxConnections               int            // max.connections
+	MaxConnectionsPerIP          int            // max.connections.per.ip
+	MaxConnectionsPerIPOverrides map[string]int // max.connections.per.ip.overrides, by host name or address
+	MaxConnectionCreationRate    int            // max.connection.creation.rate, per second
+	ConnectionsMaxIdle           time.Duration  // connections.max.idle.ms; negative: never closed
+	FailedAuthDelay              time.Duration  // connection.failed.authentication.delay.ms
+	SendBufferBytes              int            // socket.send.buffer.bytes; 0 uses the system's default
+	Listeners                    map[string]ListenerSettings
+}
+
+// ListenerSettings are the settings that can differ between listeners. A negative number means no limit.
+type ListenerSettings struct {
+	MaxConnections            int // listener.name.<l>.max.connections
+	MaxConnectionCreationRate int // listener.name.<l>.max.connection.creation.rate
+}
+
+// Repeats rate-limits log lines that are repeated many times.
+type Repeats interface {
+	// Say reports whether to write the line now, and how many such lines were suppressed since the last one. The argument
+	// client identifies the client that caused the line; it is empty if that is not known.
+	Say(client, kind, detail string, now time.Time) (skipped int64, ok bool)
+}
+
+// Server is a running socket server.
+//
+// Lock order: mu, then Conn.mu.
+type Server struct {
+	// Metrics count what the server does.
+	Metrics Metrics
+	// Timers are the deadlines of connections and of waiting requests.
+	Timers *Timers
+	// Memory limits what all decoded requests hold together.
+	Memory *MemoryPool
+
+	// Constant after New, except listeners, which Listen adds to before Serve.
+	options   Options
+	logger    *slog.Logger
+	handler   Handler
+	ctx       context.Context // ends when the server stops
+	cancel    context.CancelFunc
+	listeners []*Listener
+	started   time.Time
+
+	settings        atomic.Pointer[Settings]
+	connections     *connectionLimits
+	unauthenticated *unauthenticatedClients
+	buffers         bufferPool
+	arrivals        *arrivals
+	clients         clients
+	converted       convertedMemory
+	lastRefused     atomic.Pointer[netip.Addr]
+	lingering       atomic.Int32 // refused connections that are still open
+	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
+	authTimeout     atomic.Int64 // the timeout for authentication, in nanoseconds; only tests change it
+	timeEach        atomic.Bool  // see TimeEachRequest
+
+	wg sync.WaitGroup
+
+	mu      sync.Mutex
+	conns   map[*Conn]struct{}
+	connSeq uint64
+	closing bool
+}
+
+// New returns a server that has no listeners yet. It must be closed.
+func New(o Options) *Server {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.Repeats == nil {
+		o.Repeats = everyLine{}
+	}
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
+	o.RateWindow = cmp.Or(o.RateWindow, time.Second)
+	o.RateWindows = cmp.Or(o.RateWindows, 11)
+	processLimit := debug.SetMemoryLimit(-1) // returns the limit and changes nothing
+	s := &Server{
+		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
+		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
+		arrivals: newArrivals(processLimit), clients: clients{of: map[clientKey]*clientMemory{}},
+	}
+	s.converted.limit = s.Memory.limit / 2
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.coarseNow.Store(1)
+	s.authTimeout.Store(int64(authTimeout))
+	s.settings.Store(&o.Settings)
+	s.unauthenticated = newUnauthenticatedClients(max(1, runtime.GOMAXPROCS(0)/2))
+	s.buffers.left.Store(maxBuffers)
+	s.connections = newConnectionLimits(o.RateWindow, o.RateWindows, s.logger)
+	if files, _, err := platform.OpenFileLimit(); err == nil {
+		s.connections.maxFiles = connectionFiles(files, o.ReservedFiles)
+	}
+	s.connections.configure(s.ctx, &o.Settings)
+	return s
+}
+
+// connectionFiles returns how many file descriptors connections may use, given the limit for the whole process. The result
+// is at least a quarter of that limit, because every client needs several connections.
+func connectionFiles(limit uint64, reserved int) int {
+	files := int(min(limit, math.MaxInt32))
+	return max(files-reserved, files/4, 1)
+}
+
+type everyLine struct{}
+
+func (everyLine) Say(_, _, _ string, _ time.Time) (int64, bool) { return 0, true }
+
+// Configure applies changed settings, and closes connections that exceed the new limits.
+func (s *Server) Configure(settings Settings) {
+	s.settings.Store(&settings)
+	s.connections.configure(s.ctx, &settings)
+	s.closeExcess()
+}
+
+// TimeEachRequest sets how requests that arrived in the same read are timed. If it is enabled, each request's time starts
+// when the previous request has been handled. Otherwise it starts at the read. Request-time quotas need it enabled.
+func (s *Server) TimeEachRequest(on bool) { s.timeEach.Store(on) }
+
+// Serve begins to accept connections.
+func (s *Server) Serve() {
+	s.wg.Add(2)
+	go func() {
+		defer s.wg.Done()
+		s.Timers.run(s.ctx.Done())
+	}()
+	go s.sweep(s.ctx)
+	for _, l := range s.listeners {
+		s.wg.Add(1)
+		go l.accept()
+	}
+}
+
+// Listeners returns the open listeners in the order in which they were opened.
+func (s *Server) Listeners() []*Listener { return s.listeners }
+
+// CloseListeners stops accepting connections. Existing ones continue.
+func (s *Server) CloseListeners() {
+	s.mu.Lock()
+	s.closing = true
+	s.mu.Unlock()
+	s.connections.close()
+	for _, l := range s.listeners {
+		l.net.Close()
+	}
+}
+
+// Closing reports whether the server has stopped accepting connections.
+func (s *Server) Closing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closing
+}
+
+// Close closes all listeners and connections. Wait waits for their goroutines.
+func (s *Server) Close() {
+	s.CloseListeners()
+	s.CloseConnections("", nil)
+	s.Memory.close()
+	s.cancel()
+}
+
+// Wait waits until no goroutine of a closed server runs any more.
+func (s *Server) Wait() { s.wg.Wait() }
+
+// CloseConnections closes the connections for whose session match returns true, or all connections if match is nil. If
+// reason is not empty, it is logged for each connection.
+func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
+	var selected []*Conn
+	s.mu.Lock()
+	for c := range s.conns {
+		if match == nil || match(c.session.Load()) {
+			selected = append(selected, c)
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range selected {
+		if reason != "" {
+			session := c.session.Load()
+			c.logger().Info("closing a connection: "+reason, "principal", session.Principal.String(), "token", session.TokenID)
+		}
+		c.close()
+	}
+}
+
+// requestMemory returns how much memory all decoded requests may hold together, and how much a single one may. Both are
+// the operator's setting if there is one. Otherwise there is room for a few of the largest requests, but half of the
+// process's memory limit is left to the rest of the broker.
+func requestMemory(configured int64, maxRequestBytes int, processLimit int64) (all, one int64) {
+	if configured > 0 {
+		return configured, configured
+	}
+	one = max(minRequestMemory, 4*int64(maxRequestBytes))
+	return min(one, processLimit/2), one
+}
+
+// minRequestMemory is a lower bound for the memory limit of a single request. If queued.max.request.bytes is not set, it is
+// also a lower bound for the limit on all requests together, unless the process has a low memory limit.
+const minRequestMemory = 512 << 20

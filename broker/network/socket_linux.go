@@ -1,0 +1,104 @@
+//go:build !portable
+
+package network
+
+import (
+	"io"
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// rawSocket returns the socket under a connection. The server reads and writes it by its own system calls. So an idle
+// connection needs no buffer, and records go from the file to the socket without a copy in this process.
+func rawSocket(tcp *net.TCPConn) syscall.RawConn {
+	raw, _ := tcp.SyscallConn()
+	return raw
+}
+
+func readSocket(fd int, b []byte) (int, error) { return unix.Read(fd, b) }
+
+// sendMore sends b, and tells the kernel that more data follows at once.
+func sendMore(fd int, b []byte) (int, error) {
+	return unix.SendmsgN(fd, b, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL)
+}
+
+func sendFile(to, from int, pos *int64, size int) (int, error) {
+	return unix.Sendfile(to, from, pos, size)
+}
+
+// listenConfig sets the options of a listener's socket. Connections inherit them, so that they need not be set for each
+// one.
+func listenConfig(o *ListenerOptions) *net.ListenConfig {
+	return &net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveSeconds)
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveSeconds)
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes)
+			if o.ReceiveBufferBytes > 0 {
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, o.ReceiveBufferBytes)
+			}
+		})
+	}}
+}
+
+// setBacklog changes how many connections may wait to be accepted.
+func setBacklog(l *net.TCPListener, backlog int) {
+	if raw, err := l.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { unix.Listen(int(fd), backlog) })
+	}
+}
+
+// peek waits for the first byte of a connection and returns it, but leaves it in the socket.
+func (c *Conn) peek() (byte, error) {
+	var first [1]byte
+	var n int
+	var failed error
+	err := c.raw.Read(func(fd uintptr) bool {
+		for {
+			n, _, failed = unix.Recvfrom(int(fd), first[:], unix.MSG_PEEK)
+			if failed != unix.EINTR {
+				return failed != unix.EAGAIN
+			}
+		}
+	})
+	switch {
+	case err != nil:
+		return 0, err
+	case failed != nil:
+		return 0, failed
+	case n == 0:
+		return 0, io.EOF
+	}
+	return first[0], nil
+}
+
+// discardArrived reads and drops the bytes that have arrived, without waiting for more. The argument is how many bytes the
+// client may still send, and the first result is what remains of that allowance. The second result is true if the allowance
+// is used up or the client has closed the connection.
+func (c *Conn) discardArrived(most int) (left int, over bool) {
+	raw, err := c.tcp.SyscallConn()
+	if err != nil {
+		return most, true
+	}
+	left = most
+	var buf [2048]byte
+	err = raw.Control(func(fd uintptr) {
+		for !over {
+			got, err := unix.Read(int(fd), buf[:])
+			switch {
+			case err == unix.EINTR:
+			case err == unix.EAGAIN:
+				return
+			case err != nil || got == 0:
+				over = true
+			default:
+				left -= got
+				over = left <= 0
+			}
+		}
+	})
+	return left, over || err != nil
+}

@@ -1,0 +1,75 @@
+//go:build !linux || portable
+
+package network
+
+import (
+	"errors"
+	"net"
+	"os"
+	"syscall"
+	"time"
+)
+
+// rawSocket returns nil: on systems other than Linux the server only uses Go's net package. There an idle connection
+// holds a small buffer, and records are copied from the file to the socket.
+func rawSocket(*net.TCPConn) syscall.RawConn { return nil }
+
+// These functions are for raw sockets. They are never called here.
+
+func readSocket(int, []byte) (int, error)         { return 0, errors.ErrUnsupported }
+func sendMore(int, []byte) (int, error)           { return 0, errors.ErrUnsupported }
+func sendFile(int, int, *int64, int) (int, error) { return 0, errors.ErrUnsupported }
+
+// listenConfig makes Go's net package set keep-alive on each connection. The receive buffer has the system's default size.
+func listenConfig(*ListenerOptions) *net.ListenConfig {
+	return &net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{
+		Enable: true, Idle: keepAliveSeconds * time.Second, Interval: keepAliveSeconds * time.Second, Count: keepAliveProbes,
+	}}
+}
+
+// setBacklog does nothing: the system decides how many connections may wait to be accepted.
+func setBacklog(*net.TCPListener, int) {}
+
+// peek waits for the first byte of a connection and returns it. The next read returns it again.
+func (c *Conn) peek() (byte, error) {
+	first := make([]byte, 1)
+	if n, err := c.net.Read(first); n == 0 {
+		return 0, err
+	}
+	c.mu.Lock()
+	c.net = &peekedConn{Conn: c.net, peeked: first}
+	c.mu.Unlock()
+	return first[0], nil
+}
+
+// peekedConn is a connection of which some bytes have been read ahead.
+type peekedConn struct {
+	net.Conn
+	peeked []byte
+}
+
+// Read returns the bytes that were read ahead, then new ones.
+func (p *peekedConn) Read(b []byte) (int, error) {
+	if len(p.peeked) > 0 {
+		n := copy(b, p.peeked)
+		p.peeked = p.peeked[n:]
+		return n, nil
+	}
+	return p.Conn.Read(b)
+}
+
+// discardArrived reads and drops the bytes that have arrived, and waits a millisecond for more. The argument is how many
+// bytes the client may still send, and the first result is what remains of that allowance. The second result is true if the
+// allowance is used up or the client has closed the connection.
+func (c *Conn) discardArrived(most int) (left int, over bool) {
+	c.tcp.SetReadDeadline(time.Now().Add(time.Millisecond))
+	var buf [2048]byte
+	for left = most; left > 0; {
+		got, err := c.tcp.Read(buf[:])
+		left -= got
+		if err != nil {
+			return left, !errors.Is(err, os.ErrDeadlineExceeded)
+		}
+	}
+	return left, true
+}

@@ -1,0 +1,106 @@
+package network
+
+import (
+	"net"
+	"sync"
+	"time"
+)
+
+// Testing gives the tests of a whole broker access to internal state of the server that clients cannot see or change.
+type Testing struct{ s *Server }
+
+// Testing returns the methods for tests.
+func (s *Server) Testing() Testing { return Testing{s} }
+
+// SetAuthTimeout changes how long clients have to authenticate.
+func (t Testing) SetAuthTimeout(d time.Duration) { t.s.authTimeout.Store(int64(d)) }
+
+// LimitUnauthenticated changes the limits on unauthenticated clients. It is called before the
+// first client connects.
+func (t Testing) LimitUnauthenticated(connectionsPerIP int, bytes int64) {
+	t.ForNewClients(func() {
+		t.s.unauthenticated.limits.connectionsPerIP, t.s.unauthenticated.limits.bytes = connectionsPerIP, bytes
+	})
+}
+
+// ForNewClients calls change while holding the lock of the unauthenticated clients. Clients that connect later and have to
+// authenticate are thus guaranteed to see the change.
+func (t Testing) ForNewClients(change func()) {
+	t.s.unauthenticated.mu.Lock()
+	defer t.s.unauthenticated.mu.Unlock()
+	change()
+}
+
+// Sweep checks for idle, slow and stalled connections as if the given time had passed.
+func (t Testing) Sweep(later time.Duration) {
+	t.s.sweepConnections(t.s.coarseNow.Load() + int64(later/time.Second))
+}
+
+// BeginWriting simulates the moment at which another goroutine is about to write to the connections, after nothing has been
+// written to them for the given duration.
+func (t Testing) BeginWriting(idle time.Duration) {
+	t.s.coarseNow.Add(int64(idle / time.Second))
+	t.s.mu.Lock()
+	defer t.s.mu.Unlock()
+	for c := range t.s.conns {
+		c.mu.Lock()
+		c.beginWritingLocked()
+		c.mu.Unlock()
+	}
+}
+
+// Connections returns the number of connections.
+func (t Testing) Connections() int {
+	t.s.mu.Lock()
+	defer t.s.mu.Unlock()
+	return len(t.s.conns)
+}
+
+// Waiting returns how many connections wait for the rest of a request, and how many wait for their client to read an
+// answer.
+func (t Testing) Waiting() (requests, answers int) {
+	t.s.mu.Lock()
+	defer t.s.mu.Unlock()
+	for c := range t.s.conns {
+		if c.slowRequest.since.Load() != 0 {
+			requests++
+		}
+		c.mu.Lock()
+		if c.writing {
+			answers++
+		}
+		c.mu.Unlock()
+	}
+	return requests, answers
+}
+
+// Processors returns how many of the CPU slots for unauthenticated clients are in use.
+func (t Testing) Processors() int { return t.s.unauthenticated.processors.Taken() }
+
+// HoldMemory takes all the memory that requests may have until release is called.
+func (t Testing) HoldMemory() (release func()) {
+	limit := t.s.Memory.limit
+	t.s.Memory.acquire(limit)
+	return sync.OnceFunc(func() { t.s.Memory.Release(limit) })
+}
+
+// Converted returns how many bytes of converted records are counted.
+func (t Testing) Converted() int64 { return t.s.converted.held.Load() }
+
+// ServeConn serves requests from nc, which need not be a socket, until it ends.
+func (t Testing) ServeConn(nc net.Conn) { newConn(t.s, t.s.listeners[0], nc, 0).serve() }
+
+// ServeFullConn is like ServeConn, for a connection with so many unsent answers that it must send some before it can start
+// another request.
+func (t Testing) ServeFullConn(nc net.Conn) {
+	c := newConn(t.s, t.s.listeners[0], nc, 0)
+	c.unsent = c.out.add(&Request{Conn: c, Encoded: make([]byte, maxUnsentMemory+1)})
+	c.held = c.unsent
+	c.serve()
+}
+
+// SetBuffers changes how many buffers the connections may get from now on.
+func (t Testing) SetBuffers(left int64) { t.s.buffers.left.Store(left) }
+
+// BuffersLeft returns how many buffers the connections may still get.
+func (t Testing) BuffersLeft() int64 { return t.s.buffers.left.Load() }

@@ -1,0 +1,327 @@
+// Package brokertest runs a real broker inside a Go test, in one line:
+//
+//	address := brokertest.Start(t).Address()
+//
+// It listens on loopback, on a port of the system's choice, keeps its data in a temporary
+// directory, in memory where that is possible, and ends with the test.
+// Options are Kafka configurations:
+//
+//	b := brokertest.Start(t, "num.partitions=3", "auto.create.topics.enable=false")
+//
+// The option "as=2.8" gives the broker the APIs, versions and defaults of that release of Apache Kafka, and
+// "brokers=3" makes it the first of a cluster.
+//
+// All tests of a package can share a broker that TestMain starts with [Open]. [Broker.AddRule] makes requests fail,
+// [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and
+// [Broker.Reset] gives an empty broker on the same port.
+//
+// The program's command test-broker does the same for tests in other languages, see docs/testing.md.
+package brokertest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Broker is a running test broker. The brokers of a cluster share their rules, clock, events and recorded requests. The
+// methods for those, as well as Reset and Close, have the same effect on whichever broker they are called.
+type Broker struct {
+	*cluster
+	options []string
+	disk    disk
+
+	server  atomic.Pointer[node.Server] // keeps the most recent server while the broker is stopped
+	stopped atomic.Bool
+	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
+
+	// To access the fields below, call Broker.lock or hold cluster.changing exclusively.
+	mu     sync.Mutex
+	config *config.Config // loaded from the options; nil if the next start has to load it
+	ports  map[string]int // by listener name; a restart uses the same ports
+	held   []func()       // functions that release the ports reserved while the broker is stopped
+}
+
+// Start starts a broker that ends with the test. Each option is a Kafka configuration,
+// "key=value"; one that does not exist fails the test. "as=2.8" gives the broker the APIs and versions of that release.
+// "brokers=3" starts a cluster as [StartCluster] does, and returns its first broker.
+//
+// The broker does not wait for the disk: its data survives a restart, but not a power cut.
+func Start(t testing.TB, options ...string) *Broker {
+	t.Helper()
+	return start(t, 0, options)[0]
+}
+
+// start starts a cluster of count brokers. If count is 0, the options decide how many brokers there are.
+func start(t testing.TB, count int, options []string) []*Broker {
+	t.Helper()
+	c, err := open(t, count, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return slices.Clone(c.brokers)
+}
+
+// Open starts a broker for TestMain, which calls Close when all tests have run. Options are as for [Start]. Without a
+// test to fail, the broker's methods panic on errors.
+func Open(options ...string) (*Broker, error) {
+	c, err := open(nil, 0, options)
+	if err != nil {
+		return nil, err
+	}
+	return c.brokers[0], nil
+}
+
+func open(t testing.TB, count int, options []string) (*cluster, error) {
+	dir, err := newTemporary()
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{t: t, dir: dir}
+	if err := c.open(dir.data(), count, options); err != nil {
+		return nil, errors.Join(err, dir.remove())
+	}
+	return c, nil
+}
+
+// Close stops the brokers that Open started, and removes their data.
+func (b *Broker) Close() error { return b.close() }
+
+func withDefaults(dir string, options []string) []string {
+	return append([]string{
+		"listeners=PLAINTEXT://127.0.0.1:0",
+		"log.dirs=" + dir,
+		"group.initial.rebalance.delay.ms=0",
+		"barnabas.admin.listener=",
+	}, options...)
+}
+
+func (b *Broker) loadConfig() error {
+	c, err := config.Load(config.Options{Overrides: b.options, SecureListeners: true})
+	if err != nil {
+		return fmt.Errorf("configuration of the broker: %w", err)
+	}
+	for _, note := range c.Notes() {
+		if note.Kind == config.NoteUnknownKey {
+			return fmt.Errorf("configuration of the broker: %s", note)
+		}
+	}
+	b.config = c
+	return nil
+}
+
+func (b *Broker) start() error {
+	if b.config == nil {
+		if err := b.loadConfig(); err != nil {
+			return err
+		}
+	}
+	var log *slog.Logger
+	if b.t != nil {
+		log = slog.New(slog.NewTextHandler(testWriter{b.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	} else {
+		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	}
+	s, err := node.Open(context.Background(), node.Options{Config: b.config, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(),
+		FS: &b.disk, Ports: b.ports, NoSync: true})
+	if err != nil {
+		return fmt.Errorf("start the broker: %w", err)
+	}
+	if s.Broker() == nil {
+		return errors.Join(errors.New("start the broker: process.roles has no broker"), s.Close(context.Background()))
+	}
+	b.server.Store(s)
+	b.stopped.Store(false)
+	return nil
+}
+
+// fail ends the test if there is an error, or panics if there is no test.
+func (b *Broker) fail(err error) {
+	if err == nil {
+		return
+	}
+	if b.t == nil {
+		panic(err)
+	}
+	b.t.Helper()
+	b.t.Fatal(err)
+}
+
+// Address returns host:port of a listener: the one with the given name, or the first one in the configuration. The names
+// HTTP and HTTPS refer to the listeners of barnabas.http.listeners.
+func (b *Broker) Address(listener ...string) string {
+	if len(listener) > 0 {
+		if address := b.Broker().HTTPAddress(listener[0]); address != "" {
+			return address
+		}
+	}
+	for _, l := range b.Broker().Listeners() {
+		if len(listener) == 0 || strings.EqualFold(l.Name, listener[0]) {
+			return l.Address
+		}
+	}
+	b.fail(fmt.Errorf("the broker has no listener %s", strings.Join(listener, "")))
+	return ""
+}
+
+// Broker returns the broker itself.
+func (b *Broker) Broker() *broker.Broker { return b.server.Load().Broker() }
+
+// Store returns the store with the broker's metadata.
+func (b *Broker) Store() metadata.Store { return b.server.Load().Store() }
+
+// portTimeout is how long Restart waits for a port that another process has taken while the broker was stopped.
+const portTimeout = 10 * time.Second
+
+// Restart stops the broker cleanly, if it runs, and starts it again over the same data and on
+// the same ports.
+func (b *Broker) Restart() {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	defer b.lock()()
+	b.fail(b.halt())
+	b.fail(b.resume())
+}
+
+// lock keeps other goroutines from stopping or starting this broker.
+func (b *Broker) lock() (unlock func()) {
+	b.changing.RLock()
+	b.mu.Lock()
+	return func() {
+		b.mu.Unlock()
+		b.changing.RUnlock()
+	}
+}
+
+// halt stops the broker, and keeps its ports for resume. That loads the configuration again, because config providers may
+// have new values.
+func (b *Broker) halt() error {
+	b.config = nil
+	return b.haltWith((*node.Server).Close)
+}
+
+// discard is halt for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
+func (b *Broker) discard() error { return b.haltWith((*node.Server).Discard) }
+
+func (b *Broker) haltWith(end func(*node.Server, context.Context) error) error {
+	addresses := b.Broker().Addresses()
+	for _, l := range b.Broker().Config().Broker().HTTPListeners {
+		addresses[l.Name] = b.Broker().HTTPAddress(l.Name)
+	}
+	if err := b.stopWith(end); err != nil {
+		return err
+	}
+	// Reserve the ports. Otherwise another process could take one before the broker listens on it again, or a reconnecting
+	// client could get it as its own ephemeral port and connect to itself.
+	b.ports = map[string]int{}
+	for name, address := range addresses {
+		if at, err := netip.ParseAddrPort(address); err == nil {
+			b.ports[name] = int(at.Port())
+			if release, err := platform.HoldPort(at); err == nil {
+				b.held = append(b.held, release)
+			}
+		}
+	}
+	return nil
+}
+
+// resume starts a stopped broker on the ports that halt has kept. After an error it can be called again.
+func (b *Broker) resume() error {
+	defer b.releasePorts()
+	for deadline := time.Now().Add(portTimeout); ; time.Sleep(20 * time.Millisecond) {
+		err := b.start()
+		if err == nil || !errors.Is(err, platform.ErrAddressInUse) || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+func (b *Broker) releasePorts() {
+	for _, release := range b.held {
+		release()
+	}
+	b.held = nil
+}
+
+// AddRule adds a rule that makes requests fail, and returns the rule's id. An invalid rule fails the test.
+func (b *Broker) AddRule(r Rule) int {
+	if b.t != nil {
+		b.t.Helper()
+	}
+	added, err := b.rules.add(r)
+	b.fail(err)
+	return added.ID
+}
+
+// Rules returns the rules in the order in which they were added, and how often each has applied.
+func (b *Broker) Rules() []ActiveRule { return b.rules.active() }
+
+// RemoveRules removes the rules with these ids, or all if none is given.
+func (b *Broker) RemoveRules(ids ...int) {
+	if len(ids) == 0 {
+		b.rules.removeAll()
+	}
+	for _, id := range ids {
+		b.rules.remove(id)
+	}
+}
+
+// Stop stops the broker cleanly. A broker that is still running when the test ends is stopped automatically.
+func (b *Broker) Stop() {
+	defer b.lock()()
+	if err := b.stop(); err != nil && b.t != nil {
+		b.t.Error(err)
+	} else if err != nil {
+		panic(err)
+	}
+}
+
+func (b *Broker) stop() error { return b.stopWith((*node.Server).Close) }
+
+func (b *Broker) stopWith(end func(*node.Server, context.Context) error) error {
+	if b.stopped.Swap(true) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := end(b.server.Load(), ctx); err != nil {
+		return fmt.Errorf("stop the broker: %w", err)
+	}
+	return nil
+}
+
+// testWriter writes the broker's warnings to the test's log. It fails the test if a handler checks a permission that the API
+// table does not list for that handler. Authorization tests would not notice this mistake, because the handler still denies
+// the request.
+type testWriter struct{ t testing.TB }
+
+func (w testWriter) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("a permission that its entry in the API table does not list")) {
+		w.t.Errorf("broker: %s", p)
+		return len(p), nil
+	}
+	w.t.Logf("broker: %s", p)
+	return len(p), nil
+}

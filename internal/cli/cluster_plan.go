@@ -1,0 +1,398 @@
+package cli
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+// Names of the files in the output directory of `cluster plan`. That directory also has one subdirectory per node.
+const (
+	defaultPlanDir = "cluster"
+	commonFile     = "common.properties" // the secret settings that all nodes share
+	adminFile      = "admin.properties"
+	nodeFile       = "server.properties"
+	nodeKeyFile    = "broker.pem"
+)
+
+// plannedValidity is how long the certificates of brokers are valid.
+const plannedValidity = 2 * 365 * 24 * time.Hour
+
+func clusterPlanCommand() *command {
+	var hosts, racks string
+	var secure bool
+	out, logDirs := defaultPlanDir, "/var/lib/barnabas"
+	return &command{
+		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
+		detail: `
+The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
+and with --secure brokers connect to each other at PORT+2. Keep the output directory: it holds the cluster's secrets
+and, with --secure, a certificate authority and the administrator's password. If you run the command again with more
+hosts, it adds their files and leaves the existing ones unchanged.`,
+		flags: func(f *flagSet) {
+			f.string(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
+			f.string(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
+			f.bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
+			f.string(&logDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+logDirs+")")
+			f.string(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
+		},
+		run: func(e *env, _ []string) error {
+			nodes, err := parsePlannedHosts(splitList(hosts), splitList(racks))
+			if err != nil {
+				return err
+			}
+			if dirs := splitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
+				return badUsage("--log-dirs must list absolute paths")
+			}
+			dir, err := filepath.Abs(out)
+			if err != nil {
+				return err
+			}
+			w := planWriter{dir: dir, shown: filepath.Clean(out), nodePlan: nodePlan{secure: secure, logDirs: logDirs}}
+			_, err = os.Stat(dir)
+			if errors.Is(err, fs.ErrNotExist) {
+				err = w.begin(nodes)
+			} else if err == nil {
+				err = w.extend(nodes)
+			}
+			if err != nil {
+				var told *failure
+				if errors.As(err, &told) {
+					return err
+				}
+				return &failure{what: "cannot write the plan", why: err.Error()}
+			}
+			return w.show(e)
+		},
+	}
+}
+
+// planWriter writes the directory of a plan.
+type planWriter struct {
+	nodePlan
+	dir   string // the absolute path of the output directory
+	shown string // dir as the user spelled it, for messages
+	ca    *tlsconf.DevCA
+
+	nodes []plannedNode // all nodes of the cluster
+	added []plannedNode // nodes whose files were written
+	kept  []plannedNode // nodes that already had their files
+	grown bool          // an existing plan is being extended
+}
+
+// begin writes the plan of a new cluster. The directory is created atomically, by renaming a temporary one.
+func (w *planWriter) begin(nodes []plannedNode) error {
+	w.size = len(nodes)
+	for i := range nodes {
+		w.number(&nodes[i], int32(i+1))
+	}
+	if err := os.MkdirAll(filepath.Dir(w.dir), 0o755); err != nil {
+		return err
+	}
+	temporary, err := os.MkdirTemp(filepath.Dir(w.dir), ".barnabas-plan")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temporary)
+	secret := make([]byte, 32)
+	rand.Read(secret)
+	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n"
+	if w.secure {
+		if err := w.secureCluster(temporary, nodes); err != nil {
+			return err
+		}
+	}
+	if err := os.WriteFile(filepath.Join(temporary, commonFile), []byte(w.common), 0o600); err != nil {
+		return err
+	}
+	for i := range nodes {
+		if err := w.writeNode(filepath.Join(temporary, nodes[i].Host), &nodes[i]); err != nil {
+			return err
+		}
+	}
+	w.nodes, w.added = nodes, nodes
+	return os.Rename(temporary, w.dir)
+}
+
+// number assigns a node its id, and makes it a voter if there are not enough voters yet.
+func (w *planWriter) number(n *plannedNode, id int32) {
+	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters
+	if n.Votes {
+		w.voters = append(w.voters, n.voter())
+	}
+}
+
+// secureCluster creates the certificate authority and the administrator's SCRAM credentials.
+func (w *planWriter) secureCluster(dir string, nodes []plannedNode) (err error) {
+	certs := certDir{dir: filepath.Join(dir, defaultCADir)}
+	if w.ca, err = certs.makeAuthority("Barnabas cluster CA"); err != nil {
+		return err
+	}
+	password := rand.Text()
+	users, err := auth.ParseScramUsers(fmt.Sprintf("SCRAM-SHA-512=[name=%s,iterations=%d,password=%s]", adminName, userIterations, password))
+	if err != nil {
+		return err
+	}
+	w.common += fmt.Sprintf("# The first start creates the administrator, once. Keep this line secret: it is enough to log in.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
+		adminName, userIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
+	text := fmt.Sprintf(`# The administrator, for --command-config of barnabas and of Kafka's commands.
+bootstrap.servers=%s
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=%s
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";
+`, addressesOf(nodes), filepath.Join(w.dir, defaultCADir, caFile), adminName, password)
+	return os.WriteFile(filepath.Join(dir, adminFile), []byte(text), 0o600)
+}
+
+// writeNode writes the files of one machine into a directory that does not exist.
+func (w *planWriter) writeNode(dir string, n *plannedNode) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	if w.secure {
+		// Use the same names as `barnabas cert server barnabas-node HOST`, so that the certificate can be renewed with that
+		// command: a running broker does not reload a certificate with different names.
+		pair, err := w.ca.Issue(tlsconf.DevCertificate{CommonName: nodeName, Hosts: []string{nodeName, n.Host}, Server: true, Client: true, Validity: plannedValidity})
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, nodeKeyFile), pair.Joined(), 0o600); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(dir, caFile), w.ca.Certificate(), 0o644); err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
+}
+
+// extend adds nodes to a cluster that was planned before.
+func (w *planWriter) extend(nodes []plannedNode) error {
+	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return &failure{what: w.shown + " already exists and does not contain a plan", do: "Use --out to name a new directory."}
+	} else if err != nil {
+		return err
+	}
+	w.common, w.grown = string(common), true
+	planned := strings.Contains(w.common, "\nbarnabas.scram.users=")
+	if w.secure && !planned {
+		return &failure{what: "the cluster in " + w.shown + " was planned without --secure", do: "--out names another directory, for a new cluster."}
+	}
+	w.secure = planned
+	before, err := w.readNodes()
+	if err != nil {
+		return err
+	}
+	next := int32(1)
+	for _, n := range before {
+		next = max(next, n.ID+1)
+	}
+	for _, n := range nodes {
+		if i := slices.IndexFunc(before, func(b plannedNode) bool { return b.Host == n.Host }); i >= 0 {
+			w.kept = append(w.kept, before[i])
+			continue
+		}
+		w.number(&n, next)
+		next++
+		w.added = append(w.added, n)
+	}
+	w.nodes = append(before, w.added...)
+	w.size = len(w.nodes)
+	if len(w.added) == 0 {
+		return nil
+	}
+	if len(before) < 3 {
+		return &failure{what: "the cluster in " + w.shown + " was planned for " + count(len(before), "node") + ", and its settings depend on that number",
+			do: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/cluster.md has the steps."}
+	}
+	if w.secure {
+		if w.ca, err = (&certDir{dir: filepath.Join(w.dir, defaultCADir)}).load(); err != nil {
+			return err
+		}
+	}
+	temporary, err := os.MkdirTemp(w.dir, ".new")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temporary)
+	for i := range w.added {
+		n := &w.added[i]
+		if err := w.writeNode(filepath.Join(temporary, n.Host), n); err != nil {
+			return err
+		}
+		if err := os.Rename(filepath.Join(temporary, n.Host), filepath.Join(w.dir, n.Host)); err != nil {
+			return err // Rename does not replace a directory that contains files
+		}
+	}
+	return nil
+}
+
+// readNodes reads the nodes of an existing plan from their server.properties, and determines which of them are voters.
+func (w *planWriter) readNodes() ([]plannedNode, error) {
+	dir := os.DirFS(w.dir)
+	paths, err := fs.Glob(dir, "*/"+nodeFile)
+	if err != nil {
+		return nil, err
+	}
+	var nodes []plannedNode
+	voters := map[string]string{} // by id
+	for _, path := range paths {
+		data, err := fs.ReadFile(dir, path)
+		if err != nil {
+			return nil, err
+		}
+		properties, err := config.ParseProperties(data)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		n := plannedNode{Host: filepath.Base(filepath.Dir(path))}
+		for _, p := range properties {
+			switch p.Name {
+			case "node.id":
+				id, _ := strconv.ParseInt(p.Value, 10, 32)
+				n.ID = int32(id)
+			case "broker.rack":
+				n.Rack = p.Value
+			case "advertised.listeners": // the listener for clients comes first
+				first, _, _ := strings.Cut(p.Value, ",")
+				n.Port, _ = strconv.Atoi(first[strings.LastIndexByte(first, ':')+1:])
+			case "controller.quorum.voters": // nodes that were added later list more voters
+				for _, voter := range splitList(p.Value) {
+					id, _, _ := strings.Cut(voter, "@")
+					voters[id] = voter
+				}
+			}
+		}
+		if n.ID <= 0 || n.Port <= 0 {
+			return nil, fmt.Errorf("%s has no node.id, or no port in advertised.listeners", path)
+		}
+		nodes = append(nodes, n)
+	}
+	slices.SortFunc(nodes, func(a, b plannedNode) int { return int(a.ID) - int(b.ID) })
+	for i := range nodes { // voters that were removed from the cluster have no files here, so they are left out
+		if voter := voters[number(nodes[i].ID)]; voter != "" {
+			nodes[i].Votes = true
+			w.voters = append(w.voters, voter)
+		}
+	}
+	return nodes, nil
+}
+
+func addressesOf(nodes []plannedNode) string {
+	var list []string
+	for _, n := range nodes {
+		list = append(list, n.address())
+	}
+	return strings.Join(list, ",")
+}
+
+// planSteps holds the shell commands that the user runs next, from copying the files to producing a first record.
+type planSteps struct {
+	Copy    []string `json:"copy"`    // commands to run first, on this machine
+	Machine []string `json:"machine"` // commands to run on each machine of the cluster
+	Use     []string `json:"use"`     // commands to run last, on this machine
+}
+
+var plainWord = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
+})
+
+// shellWord quotes s if it contains characters that are special to a shell.
+func shellWord(s string) string {
+	if plainWord().MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+func (w *planWriter) steps() planSteps {
+	nodes := w.added
+	if len(nodes) == 0 { // no new files: show the commands for the existing ones again
+		nodes = w.kept
+	}
+	s := planSteps{Machine: []string{
+		"sudo install -o barnabas -g barnabas -m 600 barnabas-files/* " + configDir,
+		"rm -r barnabas-files",
+		"sudo -u barnabas barnabas doctor " + configDir + "/" + nodeFile + " &&",
+		"sudo systemctl enable barnabas &&",
+		"sudo systemctl restart --no-block barnabas", // without --no-block, the first node would wait for the others
+	}}
+	for _, n := range nodes {
+		host := n.Host
+		if strings.Contains(host, ":") {
+			host = "[" + host + "]"
+		}
+		s.Copy = append(s.Copy, "scp -r "+shellWord(filepath.Join(w.shown, n.Host))+" "+shellWord(host+":barnabas-files"))
+	}
+	s.Use = append(s.Use, "export BARNABAS_BOOTSTRAP="+shellWord(addressesOf(w.nodes)))
+	if w.secure {
+		s.Use = append(s.Use, "export BARNABAS_COMMAND_CONFIG="+shellWord(filepath.Join(w.shown, adminFile)))
+	}
+	s.Use = append(s.Use, fmt.Sprintf("barnabas cluster status --brokers %d --wait 5m", w.size))
+	switch {
+	case w.grown && len(w.added) > 0:
+		s.Use = append(s.Use, "barnabas cluster balance --execute --wait 1h")
+	case len(nodes) == w.size:
+		s.Use = append(s.Use, "barnabas topic create greetings", "echo hello | barnabas produce greetings", "barnabas consume greetings --from-beginning --exit")
+	}
+	return s
+}
+
+// show prints which files were written and what to do next.
+func (w *planWriter) show(e *env) error {
+	steps := w.steps()
+	if w.size == 2 {
+		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+	}
+	hasRack := func(n plannedNode) bool { return n.Rack != "" }
+	if rackless := slices.DeleteFunc(slices.Clone(w.nodes), hasRack); len(rackless) > 0 && len(rackless) < len(w.nodes) {
+		fmt.Fprintf(e.stderr, "barnabas: warning: some nodes have a rack, but not %s, so all replicas of a partition can be placed in one rack; "+
+			"add broker.rack to their %s, and plan further nodes with --racks\n", addressesOf(rackless), nodeFile)
+	}
+	result := struct {
+		Dir   string        `json:"dir"`
+		Added []plannedNode `json:"added"`
+		Kept  []plannedNode `json:"kept"`
+		planSteps
+	}{w.dir, append([]plannedNode{}, w.added...), append([]plannedNode{}, w.kept...), steps}
+	return e.show(result, func(out io.Writer) error {
+		var b strings.Builder
+		for _, n := range w.kept {
+			fmt.Fprintf(&b, "kept %s as it is\n", filepath.Join(w.shown, n.Host))
+		}
+		for _, n := range w.added {
+			fmt.Fprintf(&b, "wrote %s\n", filepath.Join(w.shown, n.Host, nodeFile))
+		}
+		for _, part := range []struct {
+			title    string
+			commands []string
+		}{
+			{"Here: copy its files to each machine. They hold secrets.", steps.Copy},
+			{"On each machine, where the package is installed:", steps.Machine},
+			{"Here again:", steps.Use},
+		} {
+			fmt.Fprintf(&b, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
+		}
+		_, err := io.WriteString(out, b.String())
+		return err
+	})
+}

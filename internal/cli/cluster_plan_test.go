@@ -1,0 +1,223 @@
+package cli_test
+
+import (
+	"bytes"
+	"flag"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+const clusterPage = "../../docs/cluster.md"
+
+// plan runs `barnabas cluster plan` and returns what it printed.
+func plan(t *testing.T, code int, args ...string) string {
+	t.Helper()
+	return runOffline(t, code, append([]string{"cluster", "plan"}, args...)...)
+}
+
+// runOffline runs a command that asks no broker.
+func runOffline(t *testing.T, code int, args ...string) string {
+	t.Helper()
+	var out bytes.Buffer
+	got := cli.Run(args, cli.Streams{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
+	if got != code {
+		t.Fatalf("%s: exit code %d, not %d\n%s", strings.Join(args, " "), got, code, out.String())
+	}
+	return out.String()
+}
+
+// The page on clusters shows the files of one machine whole: go test ./internal/cli -run PlannedFiles -update writes them.
+func TestPlannedFilesAreThoseOfThePage(t *testing.T) {
+	page, err := os.ReadFile(clusterPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	update := flag.Lookup("update").Value.String() == "true"
+	parts := strings.Split(string(page), "```properties\n")
+	if len(parts) != 3 {
+		t.Fatalf("%d files are in docs/cluster.md, not 2", len(parts)-1)
+	}
+	secrets := regexp.MustCompile(`(cluster\.secret=)\w+|((?:salt|saltedpassword)=")[^"]+`)
+	for i, args := range [][]string{nil, {"--secure"}} {
+		dir := filepath.Join(t.TempDir(), "cluster")
+		plan(t, 0, append(args, "--hosts", "kafka-1,kafka-2,kafka-3", "--out", dir)...)
+		file, err := os.ReadFile(filepath.Join(dir, "kafka-1", "server.properties"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := secrets.ReplaceAllString(string(file), "${1}${2}MAKE-YOUR-OWN")
+		shown, rest, _ := strings.Cut(parts[i+1], "```")
+		if shown != want && !update {
+			t.Errorf("docs/cluster.md shows\n%s\nand the command writes\n%s", shown, want)
+		}
+		parts[i+1] = want + "```" + rest
+	}
+	if update {
+		if err := os.WriteFile(clusterPage, []byte(strings.Join(parts, "```properties\n")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Files of each size of cluster are valid configurations, and secrets are for their owner alone.
+func TestPlanWritesValidConfigurations(t *testing.T) {
+	for _, hosts := range []string{"a", "a,b", "a:9192,b:9292,c", "10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4,fd00::5", "a,b,c,d,e,f"} {
+		for _, args := range [][]string{{}, {"--secure"}} {
+			dir := filepath.Join(t.TempDir(), "cluster")
+			out := plan(t, 0, append(args, "--hosts", hosts, "--racks", hosts, "--out", dir)...)
+			if warned := strings.Contains(out, "while one of two nodes is down"); warned != (hosts == "a,b") {
+				t.Errorf("%s: warning of two nodes: %v", hosts, warned)
+			}
+			files, err := filepath.Glob(dir + "/*/server.properties")
+			if n := strings.Count(hosts, ",") + 1; err != nil || len(files) != n {
+				t.Fatalf("%s: %d files (%v)", hosts, len(files), err)
+			}
+			for _, file := range files {
+				c, notes, err := config.Check(config.Options{File: file, SecureListeners: true})
+				if err != nil {
+					t.Errorf("%s: %v", file, err)
+					continue
+				}
+				for _, n := range notes {
+					if n.Warn() {
+						t.Errorf("%s: %s", file, n)
+					}
+				}
+				if weak := c.Weaknesses(); len(args) > 0 && len(weak) > 0 {
+					t.Errorf("%s: %v", file, weak)
+				}
+			}
+			secret := regexp.MustCompile(`PRIVATE KEY|password=|cluster\.secret=`)
+			err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+				if err != nil || d.IsDir() {
+					return err
+				}
+				data, err := os.ReadFile(path)
+				if info, statErr := d.Info(); statErr == nil && secret.Match(data) && info.Mode().Perm() != 0o600 {
+					t.Errorf("%s has mode %v", path, info.Mode())
+				}
+				return err
+			})
+			if err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
+
+// A later call adds machines with new ids and the same secret, and changes no file.
+func TestPlanGrowsWithoutChangingFiles(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	plan(t, 0, "--hosts", "a:9192,b,c", "--secure", "--out", dir)
+	before := contents(t, dir)
+	out := plan(t, 0, "--hosts", "a,d", "--out", dir)
+	for _, want := range []string{"kept " + dir + "/a", "wrote " + dir + "/d/server.properties", "--brokers 4", "cluster balance"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("there is no %q in\n%s", want, out)
+		}
+	}
+	after := contents(t, dir)
+	for path, text := range before {
+		if after[path] != text {
+			t.Errorf("%s was changed", path)
+		}
+	}
+	secret := regexp.MustCompile(`barnabas.cluster.secret=.*`)
+	d := after[filepath.Join(dir, "d", "server.properties")]
+	for _, want := range []string{"node.id=4\n", "voters=1@a:9193,2@b:9093,3@c:9093,4@d:9093\n", secret.FindString(before[filepath.Join(dir, "a", "server.properties")]), "security.profile=strict"} {
+		if !strings.Contains(d, want) {
+			t.Errorf("there is no %q in\n%s", want, d)
+		}
+	}
+	if out := plan(t, 0, "--hosts", "a", "--out", dir); !strings.Contains(out, "BOOTSTRAP=a:9192,b:9092,c:9092,d:9092\n") || strings.Contains(out, "topic create") {
+		t.Errorf("the commands of a machine that is replaced:\n%s", out)
+	}
+	// A machine that was removed is no voter for later ones.
+	if err := os.RemoveAll(filepath.Join(dir, "b")); err != nil {
+		t.Fatal(err)
+	}
+	plan(t, 0, "--hosts", "e", "--out", dir)
+	if e := contents(t, dir)[filepath.Join(dir, "e", "server.properties")]; !strings.Contains(e, "voters=1@a:9193,3@c:9093,4@d:9093,5@e:9093\n") {
+		t.Errorf("e has\n%s", e)
+	}
+}
+
+// A running broker takes up a new certificate only if it has the same names.
+func TestRenewedCertificateHasTheNamesOfThePlan(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	plan(t, 0, "--hosts", "kafka-1", "--secure", "--out", dir)
+	page, err := os.ReadFile(clusterPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renew := regexp.MustCompile("`barnabas (cert server [^`]*)`").FindSubmatch(page)
+	if renew == nil {
+		t.Fatal("docs/cluster.md does not say how to renew a certificate")
+	}
+	runOffline(t, 0, strings.Fields(strings.ReplaceAll(string(renew[1]), "cluster/", dir+"/"))...)
+	expiry := regexp.MustCompile(`"expires": .*`)
+	before := expiry.ReplaceAllString(runOffline(t, 0, "cert", "show", dir+"/kafka-1/broker.pem", "-o", "json"), "")
+	after := expiry.ReplaceAllString(runOffline(t, 0, "cert", "show", dir+"/certs/kafka-1.pem", "-o", "json"), "")
+	if before != after {
+		t.Errorf("the certificate of the plan is\n%s\nand the renewed one\n%s", before, after)
+	}
+}
+
+func TestPlanRefusals(t *testing.T) {
+	dir := t.TempDir()
+	for _, tt := range []struct {
+		code      int
+		args, out string
+		want      string
+	}{
+		{2, "", "new", "--hosts is required"},
+		{2, "--hosts a,A", "new", "is listed twice"},
+		{2, "--hosts a;b", "new", "not a host name"},
+		{2, "--hosts ../a", "new", "not a host name"},
+		{2, "--hosts a:65534", "new", "the port must be from"},
+		{2, "--hosts a,b --racks x", "new", "1 rack for 2 hosts"},
+		{2, "--hosts a --log-dirs data", "new", "absolute"},
+		{1, "--hosts a", "", "does not contain a plan"},
+	} {
+		if out := plan(t, tt.code, append(strings.Fields(tt.args), "--out", filepath.Join(dir, tt.out))...); !strings.Contains(out, tt.want) {
+			t.Errorf("%s: %s", tt.args, out)
+		}
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("%v is left behind (%v)", left, err)
+	}
+}
+
+func contents(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	texts := map[string]string{}
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		texts[path] = string(data)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return texts
+}
+
+func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	if out := plan(t, 0, "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {
+		t.Error(out)
+	}
+	if out := plan(t, 0, "--out", dir, "--hosts", "d"); !strings.Contains(out, "warning: some nodes have a rack, but not d:9092,") {
+		t.Error(out)
+	}
+}

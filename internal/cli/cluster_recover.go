@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/owner"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+)
+
+func clusterRecoverCommand() *command {
+	var execute, rejoin bool
+	return &command{
+		name: "recover", args: "DIR", minArgs: 1, maxArgs: 1, summary: "Recover the metadata from one stopped node after a majority of voters is permanently lost",
+		detail: `
+DIR is the node's metadata.log.dir or, if that is not set, the first of its log.dirs. The node must be stopped; no other
+node is contacted. Without --execute, the command only shows the node's metadata and what may be lost. Run it that way
+on every remaining node, and recover the node with the highest term (in a tie, the highest entry). On all other nodes,
+run it with --rejoin before you start them again.`,
+		flags: func(f *flagSet) {
+			f.bool(&rejoin, "rejoin", 0, "discard this node's metadata so that it joins the recovered cluster; records are kept")
+			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		},
+		run: func(e *env, args []string) error {
+			dir := args[0]
+			if filepath.Base(dir) != raftstore.DirName {
+				dir = filepath.Join(dir, raftstore.DirName)
+			}
+			err := owner.Become(dir)
+			if errors.Is(err, fs.ErrNotExist) {
+				err = nil // OpenStopped reports what is missing
+			}
+			var store *raftstore.Stopped
+			if err == nil {
+				store, err = raftstore.OpenStopped(dir)
+			}
+			if err != nil {
+				return &failure{what: "cannot read the metadata of this node", why: err.Error()}
+			}
+			r := recoveryOf(store)
+			switch {
+			case !execute:
+				err = store.Close()
+			case rejoin:
+				err = store.Forget()
+			default:
+				err = store.Recover()
+				err = cmp.Or(err, store.Close())
+			}
+			if err != nil {
+				return &failure{what: "cannot change the metadata of this node", why: err.Error()}
+			}
+			r.Rejoin, r.Done = rejoin, execute
+			err = e.show(r, r.writeTo)
+			if err == nil && !execute {
+				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+			}
+			return err
+		},
+	}
+}
+
+// recovery describes the metadata on a stopped node, and the cluster that recovering from this metadata would produce.
+type recovery struct {
+	Node      int32      `json:"node"`
+	ClusterID string     `json:"clusterId"`
+	Term      uint64     `json:"term"`
+	Entry     uint64     `json:"entry"`
+	Newest    *time.Time `json:"newest,omitempty"` // when the newest entry of the metadata log was written
+	Voters    []int32    `json:"voters"`
+	Topics    int        `json:"topics"`
+	// Leads counts the partitions that this node can lead immediately. Waiting counts the partitions whose ISR does not
+	// include this node. Each of these stays offline until one of its in-sync replicas, whose brokers WaitFor lists, comes
+	// back.
+	Leads   int     `json:"leads"`
+	Waiting int     `json:"waiting"`
+	WaitFor []int32 `json:"waitFor"`
+	Rejoin  bool    `json:"rejoin"`
+	Done    bool    `json:"done"`
+}
+
+func recoveryOf(s *raftstore.Stopped) *recovery {
+	r := &recovery{Node: s.NodeID, ClusterID: s.Image.ClusterID(), Term: s.Term, Entry: s.Index, Voters: s.Voters, Topics: s.Image.TopicCount(), WaitFor: []int32{}}
+	if !s.Newest.IsZero() {
+		newest := s.Newest.UTC()
+		r.Newest = &newest
+	}
+	for t := range s.Image.Topics() {
+		for _, p := range t.Partitions {
+			if p.InISR(s.NodeID) {
+				r.Leads++
+				continue
+			}
+			r.Waiting++
+			r.WaitFor = append(r.WaitFor, p.ISR...)
+		}
+	}
+	slices.Sort(r.WaitFor)
+	r.WaitFor = slices.Compact(r.WaitFor)
+	return r
+}
+
+func (r *recovery) writeTo(w io.Writer) error {
+	fmt.Fprintf(w, "node %d of cluster %s has the metadata up to term %d, entry %d", r.Node, r.ClusterID, r.Term, r.Entry)
+	if r.Newest != nil {
+		fmt.Fprintf(w, ", made %s", r.Newest.Format(time.RFC3339))
+	}
+	if r.Rejoin {
+		_, err := fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n")
+		return err
+	}
+	fmt.Fprintf(w, "\nvoters: %s; from now on: %d\n", numbers(r.Voters), r.Node)
+	fmt.Fprintf(w, "%s: node %d can lead %d at once", count(r.Leads+r.Waiting, "partition"), r.Node, r.Leads)
+	if r.Waiting > 0 {
+		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, numbers(r.WaitFor))
+	}
+	_, err := fmt.Fprint(w, `
+
+What may be lost, if other nodes had newer metadata:
+- topics, settings, ACLs, users and tokens made or changed since; anything deleted since then reappears
+- records of partitions in which this node had fallen behind since: it may lead them without having everything
+`)
+	return err
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+)
+
+// onListing is called for each answer with offsets, before the client gets it.
+type onListing func()
+
+func (f onListing) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == int16(kmsg.ListOffsets) {
+		f()
+	}
+}
+
+// Records go on coming while the command looks for those that are older than a time.
+func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(brokertest.Start(t).Address()), kgo.AllowAutoTopicCreation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	produce := func() {
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("x")}).FirstErr(); err != nil {
+			t.Error(err)
+		}
+	}
+	produce()
+	time.Sleep(2 * time.Millisecond) // timestamps have no smaller unit
+	at := time.Now()
+	cl, err := kgo.NewClient(append(producer.Opts(), kgo.WithHooks(onListing(produce)))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	e := &env{ctx: t.Context(), stdout: io.Discard, stderr: io.Discard, output: "table"}
+	a := &admin{Client: kadm.NewClient(cl), raw: cl, env: e, timeoutMs: 10_000}
+	if err := e.deleteRecords(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10)); err != nil {
+		t.Fatal(err)
+	}
+	start, err := kadm.NewClient(producer).ListStartOffsets(context.Background(), "t")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o, _ := start.Lookup("t", 0); o.Offset != 1 {
+		t.Errorf("the topic begins at %d, want 1: one record was older", o.Offset)
+	}
+}

@@ -1,0 +1,250 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/internal/platform"
+)
+
+// minTopInterval keeps top from putting constant load on a large cluster.
+const minTopInterval = 500 * time.Millisecond
+
+// topSample is the state of a cluster at one moment, with rates since the previous sample.
+type topSample struct {
+	Time       time.Time  `json:"time"`
+	ClusterID  string     `json:"clusterId"`
+	Problems   []string   `json:"problems"`
+	Brokers    int        `json:"brokers"`
+	Partitions int        `json:"partitions"`
+	Topics     []topTopic `json:"topics"` // sorted by rate of new records, highest first
+	Groups     []topGroup `json:"groups"` // sorted by lag, highest first
+
+	ends kadm.ListedOffsets
+}
+
+type topTopic struct {
+	Topic   string  `json:"topic"`
+	Records int64   `json:"records"` // log end offset minus log start offset, summed over the partitions
+	Rate    float64 `json:"recordsPerSecond"`
+}
+
+type topGroup struct {
+	Group string  `json:"group"`
+	State string  `json:"state"`
+	Lag   int64   `json:"lag"`
+	Rate  float64 `json:"lagPerSecond"` // how fast the lag grows; negative while the group is catching up
+}
+
+func topCommand() *command {
+	interval, times := 2*time.Second, int32(0)
+	return &command{
+		name: "top", summary: "continuously show problems, busy topics and lagging groups",
+		flags: func(f *flagSet) {
+			f.duration(&interval, "interval", 'i', "DURATION", "time between updates (default: 2s)")
+			f.int32(&times, "times", 'n', "N", "exit after N updates (default: run until interrupted)")
+		},
+		run: func(e *env, _ []string) error {
+			if interval < minTopInterval {
+				return badUsage("--interval must be at least %v", minTopInterval)
+			}
+			return e.top(interval, int(times))
+		},
+	}
+}
+
+// top prints a sample every interval, until it is interrupted or has printed the requested number (0 means no limit).
+func (e *env) top(interval time.Duration, times int) error {
+	var before *topSample
+	for n := 1; ; n++ {
+		began := time.Now()
+		var now *topSample
+		err := e.asking(func(ctx context.Context, a *admin) (err error) {
+			now, err = a.topSample(ctx, before)
+			return err
+		})
+		if e.ctx.Err() != nil {
+			return nil // an interrupt is the normal way to end top
+		}
+		if err != nil {
+			return err
+		}
+		if err := e.showTop(now, times == 1); err != nil || n == times {
+			return err
+		}
+		before = now
+		select {
+		case <-e.ctx.Done():
+			return nil
+		case <-time.After(max(interval, 5*time.Since(began)) - time.Since(began)): // spend at most a fifth of the time on requests
+		}
+	}
+}
+
+func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, error) {
+	state, err := a.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	status := state.status()
+	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
+	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
+		return nil, failed(err, "cannot list offsets")
+	}
+	starts, _ := a.ListStartOffsets(ctx) // an error is ignored: it only makes the record counts less accurate
+	now.addTopics(starts, before)
+	if err := a.addGroups(ctx, now, before); err != nil {
+		return nil, err
+	}
+	return now, nil
+}
+
+func (s *topSample) addTopics(starts kadm.ListedOffsets, before *topSample) {
+	for name, partitions := range s.ends {
+		t, grown := topTopic{Topic: name}, int64(0)
+		for n, p := range partitions {
+			if p.Err != nil {
+				continue
+			}
+			t.Records += p.Offset
+			if start, ok := starts.Lookup(name, n); ok && start.Err == nil {
+				t.Records -= start.Offset
+			}
+			if before != nil {
+				if old, ok := before.ends.Lookup(name, n); ok && old.Err == nil {
+					grown += max(0, p.Offset-old.Offset)
+				}
+			}
+		}
+		if before != nil {
+			t.Rate = float64(grown) / s.Time.Sub(before.Time).Seconds()
+		}
+		s.Topics = append(s.Topics, t)
+	}
+	slices.SortFunc(s.Topics, func(a, b topTopic) int {
+		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Records, a.Records), strings.Compare(a.Topic, b.Topic))
+	})
+}
+
+func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
+	listed, err := a.ListGroups(ctx)
+	if err != nil && len(listed) == 0 {
+		return failed(err, "cannot list groups")
+	}
+	old := map[string]int64{}
+	if before != nil {
+		for _, g := range before.Groups {
+			old[g.Group] = g.Lag
+		}
+	}
+	for name, response := range a.FetchManyOffsets(ctx, listed.Groups()...) {
+		if response.Err != nil {
+			continue
+		}
+		g := topGroup{Group: name, State: listed[name].State}
+		response.Fetched.Each(func(o kadm.OffsetResponse) {
+			if end, ok := s.ends.Lookup(o.Topic, o.Partition); ok && end.Err == nil && o.Err == nil && o.At >= 0 {
+				g.Lag += max(0, end.Offset-o.At)
+			}
+		})
+		if lag, ok := old[name]; ok {
+			g.Rate = float64(g.Lag-lag) / s.Time.Sub(before.Time).Seconds()
+		}
+		s.Groups = append(s.Groups, g)
+	}
+	slices.SortFunc(s.Groups, func(a, b topGroup) int {
+		return cmp.Or(cmp.Compare(b.Lag, a.Lag), strings.Compare(a.Group, b.Group))
+	})
+	return nil
+}
+
+// showTop prints a sample. On a terminal the sample replaces the previous one; otherwise it is printed below the previous
+// one. With -o json each sample is one line.
+func (e *env) showTop(s *topSample, once bool) error {
+	if e.output == "json" {
+		enc := json.NewEncoder(e.stdout)
+		enc.SetEscapeHTML(false)
+		return enc.Encode(s)
+	}
+	var screen bytes.Buffer
+	lines, columns := 40, 0
+	clear := false
+	if f, ok := e.stdout.(*os.File); ok && !once {
+		if l, c, ok := platform.TerminalSize(f); ok {
+			lines, columns, clear = l, c, true
+		}
+	}
+	if err := s.writeTo(&screen, lines-1); err != nil {
+		return err
+	}
+	text := screen.String()
+	if clear {
+		text = "\x1b[H\x1b[J" + cutLines(text, lines-1, columns) // move the cursor to the top left and clear the screen
+	}
+	_, err := io.WriteString(e.stdout, text)
+	return err
+}
+
+// cutLines truncates text to the given number of lines and columns.
+func cutLines(text string, lines, columns int) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		if lines--; lines < 0 {
+			break
+		}
+		line = strings.TrimSuffix(line, "\n")
+		for utf8.RuneCountInString(line) > columns {
+			_, size := utf8.DecodeLastRuneInString(line)
+			line = line[:len(line)-size]
+		}
+		b.WriteString(line + "\n")
+	}
+	return b.String()
+}
+
+// writeTo writes as many topics and groups as fit into a number of lines.
+func (s *topSample) writeTo(w io.Writer, lines int) error {
+	verdict := "healthy"
+	if len(s.Problems) > 0 {
+		verdict = count(len(s.Problems), "problem")
+	}
+	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), printable(s.ClusterID), verdict, count(s.Brokers, "broker"), count(s.Partitions, "partition"))
+	shown := s.Problems[:min(len(s.Problems), 5)]
+	for _, p := range shown {
+		fmt.Fprintln(w, "  "+printable(p))
+	}
+	rows := max(3, (lines-len(shown)-5)/2)
+	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")
+	for _, t := range s.Topics[:min(len(s.Topics), rows)] {
+		topics.row(t.Topic, number(t.Records), rateText(t.Rate))
+	}
+	groups := newTable("GROUP", "STATE", ">LAG", ">CHANGE/S")
+	for _, g := range s.Groups[:min(len(s.Groups), rows)] {
+		groups.row(g.Group, g.State, number(g.Lag), rateText(g.Rate))
+	}
+	fmt.Fprintln(w)
+	if err := topics.writeTo(w); err != nil || len(s.Groups) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return groups.writeTo(w)
+}
+
+// rateText formats a rate, with one decimal place if it is small.
+func rateText(rate float64) string {
+	if rate > -10 && rate < 10 && rate != 0 {
+		return fmt.Sprintf("%.1f", rate)
+	}
+	return fmt.Sprintf("%.0f", rate)
+}

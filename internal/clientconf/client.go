@@ -1,0 +1,162 @@
+package clientconf
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
+// Client is the settings with which a client connects.
+type Client struct {
+	BootstrapServers string // bootstrap.servers; may be empty
+	ClientID         string // client.id; may be empty
+	Protocol         config.SecurityProtocol
+	TLS              *tls.Config    // nil without TLS
+	Mechanism        sasl.Mechanism // nil without SASL
+	User, Password   string         // set for PLAIN and SCRAM only, to log in to HTTP servers such as the schema registry
+	// Dial, if set, opens a connection that is already authenticated. TLS and Mechanism are then nil. See AsNode.
+	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	Warnings []string
+}
+
+// Options configure how the environment is read.
+type Options struct {
+	Getenv func(string) string // default: os.Getenv
+}
+
+// knownKeys lists the client properties that this package reads. All other properties are ignored.
+// request.timeout.ms is only validated, because the commands have timeouts of their own.
+var knownKeys = []string{"bootstrap.servers", "client.id", "request.timeout.ms", "security.protocol", "sasl.mechanism",
+	"sasl.jaas.config", "sasl.kerberos.service.name", "sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.scope", "sasl.oauthbearer.header.urlencode",
+	"ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
+	"ssl.keystore.type", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.key", "ssl.keystore.certificate.chain",
+	"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites"}
+
+// Known reports whether this package reads the key.
+func Known(key string) bool { return slices.Contains(knownKeys, key) }
+
+// reader holds the properties while they are being parsed.
+type reader struct {
+	values map[string]string
+	getenv func(string) string
+}
+
+// Load builds a Client from the properties file at path, if any, and the properties in more, which take precedence.
+func Load(path string, more []config.Property, o Options) (*Client, error) {
+	var props []config.Property
+	if path != "" {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		if props, err = config.ParseProperties(data); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	c, err := Parse(append(props, more...), o)
+	if err != nil && path != "" {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return c, err
+}
+
+// Parse builds a Client from properties. If a key appears twice, the last value wins.
+func Parse(props []config.Property, o Options) (*Client, error) {
+	if o.Getenv == nil {
+		o.Getenv = os.Getenv
+	}
+	r := &reader{values: map[string]string{}, getenv: o.Getenv}
+	for _, p := range props {
+		r.values[p.Name] = strings.TrimSpace(p.Value)
+	}
+	c := &Client{BootstrapServers: r.values["bootstrap.servers"], ClientID: r.values["client.id"]}
+	if text := r.values["request.timeout.ms"]; text != "" {
+		if ms, err := strconv.ParseInt(text, 10, 32); err != nil || ms < 0 {
+			return nil, fmt.Errorf("request.timeout.ms=%s is not a number of milliseconds", text)
+		}
+	}
+	if err := r.protocol(c); err != nil {
+		return nil, err
+	}
+	if c.Protocol.TLS() {
+		if err := r.tls(c); err != nil {
+			return nil, err
+		}
+	}
+	if c.Protocol.SASL() {
+		m, err := r.mechanism(c)
+		if err != nil {
+			return nil, err
+		}
+		c.Mechanism = m
+	}
+	return c, nil
+}
+
+func (r *reader) protocol(c *Client) error {
+	name := r.or("security.protocol", "PLAINTEXT")
+	for _, p := range []config.SecurityProtocol{config.Plaintext, config.SSL, config.SaslPlaintext, config.SaslSSL} {
+		if strings.EqualFold(p.String(), name) {
+			c.Protocol = p
+			if !p.SASL() && (r.values["sasl.jaas.config"] != "" || r.values["sasl.mechanism"] != "") {
+				return fmt.Errorf("sasl.* is set, but security.protocol=%s has no SASL: use SASL_SSL or SASL_PLAINTEXT", p)
+			}
+			return nil
+		}
+	}
+	return fmt.Errorf("security.protocol=%s is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", name)
+}
+
+func (r *reader) or(key, otherwise string) string {
+	if v := r.values[key]; v != "" {
+		return v
+	}
+	return otherwise
+}
+
+func (r *reader) tls(c *Client) (err error) {
+	verify := true
+	if v, ok := r.values["ssl.endpoint.identification.algorithm"]; ok {
+		switch strings.ToLower(v) {
+		case "":
+			verify = false
+		case "https":
+		default:
+			return fmt.Errorf("ssl.endpoint.identification.algorithm=%s is neither https nor empty", v)
+		}
+	}
+	c.TLS, c.Warnings, err = tlsconf.ClientConfig(tlsconf.ReadOptions(func(key string) string { return r.values[key] }), verify)
+	return err
+}
+
+// Kgo returns the settings as options for a franz-go client.
+func (c *Client) Kgo() []kgo.Opt {
+	var opts []kgo.Opt
+	if c.ClientID != "" {
+		opts = append(opts, kgo.ClientID(c.ClientID))
+	}
+	if c.Dial != nil {
+		opts = append(opts, kgo.Dialer(c.Dial))
+	}
+	if c.TLS != nil {
+		opts = append(opts, kgo.DialTLSConfig(c.TLS))
+	}
+	if c.Mechanism != nil {
+		opts = append(opts, kgo.SASL(c.Mechanism))
+	}
+	return opts
+}
+
+var errNoJAAS = errors.New("sasl.jaas.config is not set: it names the login module with user and password, " +
+	`org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`)

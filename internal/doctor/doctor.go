@@ -1,0 +1,290 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// Options of an examination.
+type Options struct {
+	Load    config.Options // how to load the configuration
+	Offline bool           // skip the checks that contact other machines: KDC, token issuer, name server
+	Import  bool           // the broker would be started with --import, to convert Apache Kafka's directories
+	System  System
+}
+
+// examination holds the state of one call of Examine.
+type examination struct {
+	o Options
+	s System
+	c *config.Config
+	Report
+
+	hostName string // the host name of this machine
+	running  bool   // a broker, possibly this one, already runs on the port of a listener
+}
+
+// Examine runs all checks and returns the report.
+func Examine(ctx context.Context, o Options) *Report {
+	x := &examination{o: o, s: o.System}
+	x.Checks, x.Clients = []Check{}, []Client{}
+	x.configuration()
+	if x.c == nil {
+		return &x.Report
+	}
+	for _, w := range x.c.Weaknesses() {
+		if !w.Local {
+			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict refuses to start with it.", "%s: %s", w.Key, w.Text)
+		}
+	}
+	if o.Offline {
+		x.hostName, _ = os.Hostname()
+	} else {
+		x.hostName = x.s.HostName(ctx)
+	}
+	for _, l := range x.c.Broker().Listeners {
+		if !l.Controller {
+			x.listener(ctx, l)
+		}
+	}
+	x.controllers(ctx)
+	x.settings(ctx)
+	x.httpListeners(ctx)
+	x.adminPort(ctx)
+	x.acls()
+	if err := security.CheckScramUsers(x.c); err != nil {
+		x.add("sasl", Problem, "", "%v", err)
+	}
+	x.files()
+	x.storage()
+	x.durability()
+	x.limits()
+	return &x.Report
+}
+
+// configuration loads the configuration, which also validates all of it.
+func (x *examination) configuration() {
+	c, notes, err := config.Check(x.o.Load)
+	var problems config.Problems
+	if errors.As(err, &problems) {
+		for _, p := range problems {
+			x.add("configuration", Problem, "", "%s", p.Error())
+		}
+	} else if err != nil {
+		x.add("configuration", Problem, "", "%s", err)
+	}
+	for _, n := range config.Collapse(notes) {
+		if n.Warn() {
+			do := ""
+			if n.Nearest != "" {
+				do = "Perhaps " + n.Nearest + " is meant."
+			}
+			x.add("configuration", Warning, do, "%s", n.String())
+		}
+	}
+	if err != nil {
+		return
+	}
+	x.c = c
+	if x.o.Load.File != "" {
+		x.fileMode()
+	}
+	x.add("configuration", OK, "", "the configuration is valid")
+}
+
+// fileMode warns if the configuration file holds secrets and other users can read it.
+func (x *examination) fileMode() {
+	info, err := x.s.Stat(x.o.Load.File)
+	if err != nil || info.Mode().Perm()&0o077 == 0 {
+		return
+	}
+	for _, k := range config.Keys(config.ScopeBroker) {
+		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.secretInFile(key) { // certificates are public
+			x.add("configuration", Warning, "chmod 600 "+x.o.Load.File, "%s holds secrets (%s) and others may read it: mode %v", x.o.Load.File, key, info.Mode().Perm())
+			return
+		}
+	}
+}
+
+// secretInFile reports whether the configuration sets the key, either directly or with a listener prefix.
+func (x *examination) secretInFile(key string) bool {
+	if x.c.IsSet(key) {
+		return true
+	}
+	for _, l := range x.c.Broker().Listeners {
+		prefix := "listener.name." + strings.ToLower(l.Name) + "."
+		if x.c.IsSet(prefix + key) {
+			return true
+		}
+		mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
+		for _, m := range strings.Split(mechanisms, ",") {
+			if x.c.IsSet(prefix + strings.ToLower(strings.TrimSpace(m)) + "." + key) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// adminPort reports a problem if the configured address of the administration port cannot be bound. It does not check the
+// default address, because a broker that cannot bind the default address starts without the port.
+func (x *examination) adminPort(ctx context.Context) {
+	const key = "barnabas.admin.listener"
+	address := x.c.Broker().AdminListener
+	if address == "" || x.running || !x.c.IsSet(key) {
+		return
+	}
+	if err := x.s.Listen(ctx, address); err != nil {
+		x.add("listener", Problem, "Choose another port, or turn it off: "+key+"=", "%s=%s: %v", key, address, err)
+	}
+}
+
+// files checks whether the broker could create the files that it opens when it starts.
+func (x *examination) files() {
+	for _, key := range []string{"barnabas.audit.log.file", "barnabas.telemetry.receiver"} {
+		path, _ := x.c.Value(key)
+		if path == "" || path == "off" || path == "log" {
+			continue
+		}
+		if dir := filepath.Dir(path); !x.s.Writable(dir) {
+			x.add("storage", Problem, "Make the directory, owned by the broker's user.", "%s=%s: %s does not exist or is not writable", key, path, dir)
+		}
+	}
+}
+
+// acls checks the settings of the authorizer. Without a super user, no client could create the first ACL.
+func (x *examination) acls() {
+	a := x.c.Broker().Authorization
+	if a.ClassName == "" {
+		return // Examine has already reported this as a security weakness
+	}
+	users, err := acl.ParseSuperUsers(a.SuperUsers)
+	if err != nil {
+		x.add("acl", Problem, "The format is super.users=User:admin;User:broker.", "super.users: %v", err)
+		return
+	}
+	if _, err := acl.ParseGroups(a.PrincipalGroups); err != nil {
+		x.add("acl", Problem, "", "barnabas.acl.principal.groups: %v", err)
+	}
+	for _, u := range users {
+		if strings.Contains(u.Name, ",User:") {
+			x.add("acl", Warning, "Principals are separated by semicolons: a certificate's name may hold commas.", "super.users: %s is read as one principal", u)
+		}
+		if u.Type != "User" {
+			x.add("acl", Warning, "Principals of connections are of type User.", "super.users: no client can authenticate as %s", u)
+		}
+	}
+	if len(users) == 0 && !a.AllowEveryoneIfNoACLFound {
+		x.add("acl", Problem, "super.users=User:NAME, with an administrator's login name.", "ACLs are on and there is no super user: no client can create the first ACL")
+		return
+	}
+	x.add("acl", OK, "", "%d super users", len(users))
+}
+
+const (
+	lowSpaceBytes = 1 << 30
+	lowSpaceParts = 20 // space is also low if less than 1/20 of the disk is free
+)
+
+// storage checks the data directories.
+func (x *examination) storage() {
+	b := x.c.Broker()
+	if err := log.CheckDirs(log.OS{}, b.LogDirs, b.NodeID); err != nil {
+		x.add("storage", Problem, "Correct log.dirs or node.id.", "%v", err)
+	}
+	metadataDir, err := node.MetadataDir(x.c)
+	if err == nil && b.ZooKeeper.Connect == "" && !x.o.Import {
+		err = node.CheckApacheDirs(b, metadataDir)
+	}
+	if err != nil {
+		x.add("storage", Problem, "", "%v", err)
+	}
+	for _, dir := range b.LogDirs {
+		info, err := x.s.Stat(dir)
+		switch {
+		case err != nil:
+			parent := x.existing(dir)
+			if !x.s.Writable(parent) {
+				x.add("storage", Problem, "Make the directory, owned by the broker's user.", "log directory %s does not exist and cannot be created: %s is not writable", dir, parent)
+				continue
+			}
+			x.add("storage", OK, "", "log directory %s will be created", dir)
+			dir = parent
+		case !info.IsDir():
+			x.add("storage", Problem, "", "log directory %s is not a directory", dir)
+			continue
+		case !x.s.Writable(dir):
+			x.add("storage", Problem, "Make the broker's user its owner.", "log directory %s is not writable for this user", dir)
+			continue
+		default:
+			if info.Mode().Perm()&0o002 != 0 {
+				x.add("storage", Warning, "chmod o-w "+dir, "any user of this machine can write to log directory %s", dir)
+			}
+		}
+		free, total, err := x.s.Free(dir)
+		if err == nil && (free < lowSpaceBytes || free < total/lowSpaceParts) {
+			x.add("storage", Warning, "", "only %d MiB are free on the disk of log directory %s", free>>20, dir)
+		} else if err == nil {
+			x.add("storage", OK, "", "log directory %s: %d MiB free", dir, free>>20)
+		}
+	}
+}
+
+// durability reports whether a power failure can lose acknowledged records.
+func (x *examination) durability() {
+	const key = "barnabas.durable"
+	switch value, _ := x.c.Value(key); value {
+	case "on":
+		x.add("storage", OK, "", "%s=on: records are on the disk before they are acknowledged", key)
+	case "auto":
+		x.add("storage", OK, "", "%s=auto: records are on the disk before they are acknowledged while no other replica is in sync", key)
+	default:
+		x.add("storage", OK, "", "%s=off: a power failure can lose acknowledged records that only this broker has, as on Apache Kafka", key)
+	}
+}
+
+// existing returns dir, or the nearest directory above it that exists.
+func (x *examination) existing(dir string) string {
+	for dir != filepath.Dir(dir) { // stop at the root directory
+		if _, err := x.s.Stat(dir); err == nil {
+			return dir
+		}
+		dir = filepath.Dir(dir)
+	}
+	return dir
+}
+
+// wantedFiles is the limit on open files that Apache Kafka recommends for a broker.
+const wantedFiles = 100_000
+
+func (x *examination) limits() {
+	n, err := x.s.MaxFiles()
+	switch {
+	case err != nil:
+	case n < wantedFiles:
+		x.add("limits", Warning, "LimitNOFILE=1048576 in the systemd unit, or ulimit -n.", "at most %d files and connections may be open; each partition needs several, and each client connection one", n)
+	default:
+		x.add("limits", OK, "", "%d files and connections may be open", n)
+	}
+}
+
+// address is where a listener binds.
+func address(l config.Listener) string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
+
+// advertised returns the address that the listener tells clients.
+func (x *examination) advertised(l config.Listener) (host, port string) {
+	host = cmp.Or(l.AdvertisedHost, x.hostName)
+	return host, strconv.Itoa(cmp.Or(l.AdvertisedPort, l.Port))
+}

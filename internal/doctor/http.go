@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"context"
+
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+// httpListeners checks the listeners of the schema registry, the console and the metrics.
+func (x *examination) httpListeners(ctx context.Context) {
+	for _, l := range x.c.Broker().HTTPListeners {
+		x.httpListener(ctx, "barnabas.http.listeners", l)
+	}
+	if l := x.c.Broker().Console; l != nil {
+		x.httpListener(ctx, "barnabas.console.listener", *l)
+	}
+	if l := x.c.Broker().Metrics; l != nil {
+		x.httpListener(ctx, "barnabas.metrics.listener", *l)
+	}
+}
+
+func (x *examination) httpListener(ctx context.Context, key string, l config.Listener) {
+	if !x.running && l.Port != 0 { // a running broker already holds the port
+		if err := x.s.Listen(ctx, address(l)); err != nil {
+			x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, address(l), err)
+		}
+	}
+	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
+	switch {
+	case check.TLSErr != nil:
+		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
+	case check.TLS != nil:
+		x.certificate(l, check.TLS)
+	}
+	provider := l.Name == config.ConsoleListener && x.c.Broker().ConsoleOpenID.Issuer != ""
+	if provider && x.c.HTTPTokenListener(l) == "" {
+		x.add("listener", Problem, "Name a listener with OAUTHBEARER in barnabas.http.login.listener.", "barnabas.console.oidc.issuer is set, but no listener checks access tokens")
+		return
+	}
+	tokens := (provider || l.Name != config.ConsoleListener) && x.c.HTTPTokenListener(l) != ""
+	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && x.c.HTTPPasswordListener(l) == "" {
+		x.add("listener", Problem, "Name a listener with PLAIN or SCRAM in barnabas.http.login.listener, or use HTTPS with client certificates.", "%s: no listener provides users with passwords for it, so no client can log in", key)
+		return
+	}
+	x.add("listener", OK, "", "%s: %s", key, address(l))
+}

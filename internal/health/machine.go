@@ -1,0 +1,50 @@
+package health
+
+import (
+	"fmt"
+	"time"
+)
+
+func (w *Watch) checkDirs() (found []finding) {
+	for _, d := range w.Dirs() {
+		switch {
+		case d.Err != nil:
+			found = append(found, finding{key: "failed " + d.Path, over: "Data directory " + d.Path + " is online again",
+				cause: fmt.Sprintf("Data directory %s has failed, and its partitions are not served here: %v", d.Path, d.Err),
+				do:    "repair or replace the disk, and restart the broker when `barnabas cluster can-restart " + fmt.Sprint(w.NodeID) + "` allows it"})
+		case d.Full != nil:
+			found = append(found, finding{key: "full " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
+				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are refused", d.Path),
+				do:    "`barnabas cluster log-dirs` shows the largest partitions; `barnabas topic delete-records TOPIC --before-time -24h` makes room at once"})
+		}
+	}
+	return found
+}
+
+// expiryNotice is how long before a certificate expires the warnings begin.
+const expiryNotice = 14 * 24 * time.Hour
+
+// Certificate is a certificate that a listener presents to its clients, or one in that certificate's chain.
+type Certificate struct {
+	Listener, Subject string
+	NotAfter          time.Time
+}
+
+// checkCertificates finds the certificate that expires first.
+func (w *Watch) checkCertificates(now time.Time) []finding {
+	var first *Certificate
+	for _, c := range w.Certificates() {
+		if first == nil || c.NotAfter.Before(first.NotAfter) {
+			first = &c
+		}
+	}
+	if first == nil || first.NotAfter.Sub(now) > expiryNotice {
+		return nil
+	}
+	which, end := fmt.Sprintf("The certificate %s of listener %s", first.Subject, first.Listener), first.NotAfter.UTC().Format(time.RFC3339)
+	const do = "replace the file of ssl.keystore.location, which needs no restart; if `barnabas cert server HOST` created the old certificate, run it again"
+	if now.Before(first.NotAfter) {
+		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end, do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
+	}
+	return []finding{{key: "certificate expired", cause: which + " has expired at " + end + ", and clients refuse it", do: do, over: "The expired certificate is replaced"}}
+}

@@ -1,0 +1,45 @@
+package health
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func stuckAt(t *testing.T, p Position) finding {
+	t.Helper()
+	w, now := New(Sources{Positions: func() []Position { return []Position{p} }}), time.Now()
+	w.checkReaders(now)
+	found := w.checkReaders(now.Add(stuckAfter))
+	if len(found) != 1 {
+		t.Fatalf("found %+v", found)
+	}
+	return found[0]
+}
+
+func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
+	d, id := metadata.NewDraft(metadata.EmptyImage()), protocol.UUID{1}
+	for _, r := range []metadata.Record{&metadata.TopicRecord{Name: "--help", ID: id},
+		&metadata.PartitionsRecord{TopicID: id, Partitions: []*metadata.Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: metadata.NoLeader, Directories: []protocol.UUID{{2}}}}}} {
+		if err := d.Apply(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	image, _ := d.Finish(1)
+	found := findInImage(image)
+	if do := found[len(found)-1].do; !strings.Contains(do, "`barnabas cluster elect --unclean -- --help`") {
+		t.Error(do)
+	}
+	if do := stuckAt(t, Position{Group: "g", Topic: "--help", End: 5}).do; !strings.Contains(do, "`barnabas consume -p 0 --offset 0 --max 1 -- --help`") {
+		t.Error(do)
+	}
+}
+
+func TestLongNameOfAGroupIsCut(t *testing.T) {
+	if cause := stuckAt(t, Position{Group: strings.Repeat("g", 30_000), Topic: "t", End: 5}).cause; len(cause) > 1000 {
+		t.Errorf("the line has %d bytes", len(cause))
+	}
+}

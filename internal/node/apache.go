@@ -1,0 +1,240 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// apacheControllers are the controllers of a cluster of Apache Kafka in KRaft mode, which this broker joins.
+type apacheControllers struct {
+	dialer    *interbroker.Dialer
+	addresses []string
+	nodeID    int32             // of this broker
+	store     *kraftstore.Store // nil until openApache has opened the store
+}
+
+// findOutTimeout limits the time for asking one controller whether it is Apache's or ours.
+const findOutTimeout = 5 * time.Second
+
+// findApache finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
+// for both kinds of cluster, so it has to ask the controllers, and waits until one of them answers. It returns nil if they
+// are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
+//
+// The controllers may be in the middle of their replacement, which can still be undone. So findApache does not count a
+// Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
+// the metadata directory shows, and Barnabas has replaced them since.
+func findApache(ctx context.Context, c *config.Config, metadataDir string, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
+	m := &c.Broker().Metadata
+	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
+		return nil, false, nil
+	}
+	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, nil)
+	if err != nil {
+		return nil, false, err
+	}
+	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
+	seen, ranUnderApache := readFollowed(metadataDir)
+	for _, v := range m.Controllers {
+		found.addresses = append(found.addresses, net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
+	}
+	for warned := time.Now(); ; {
+		var failures []error
+		for _, address := range found.addresses {
+			kind, peer, err := found.ask(ctx, address)
+			switch {
+			case kind == interbroker.ApacheController:
+				logger.Info("The controllers are Apache Kafka's: this broker joins their cluster", "controller", address)
+				return found, false, nil
+			case kind != interbroker.BarnabasController:
+			case peer.Importing:
+				err = errForming
+			case !ranUnderApache && (err == nil || isRefusal(err)): // the metadata store reports a refusal later
+				logger.Info("The controllers are Barnabas nodes", "controller", address)
+				return nil, false, nil
+			case err == nil:
+				if err = seen.check(peer); err == nil {
+					logger.Info(movedBeforeStart, "controller", address)
+					return nil, true, nil
+				}
+			}
+			failures = append(failures, fmt.Errorf("%s: %w", address, err))
+		}
+		if time.Since(warned) > 5*time.Second {
+			logger.Warn("Waiting for a controller that answers", "err", errors.Join(failures...))
+			warned = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return nil, false, fmt.Errorf("no controller answers: %w", errors.Join(failures...))
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+// isRefusal reports whether another node has answered with an error, as opposed to not at all.
+func isRefusal(err error) bool {
+	var withMessage *protocol.Error
+	return errors.As(err, &withMessage) || errors.Is(err, protocol.ErrClusterAuthorizationFailed)
+}
+
+// movedBeforeStart is the log line of a broker that finds at its start that the metadata has moved.
+const movedBeforeStart = "Barnabas has replaced the controllers of Apache Kafka: this broker joins it, and will not go back"
+
+// errMoved means that Barnabas replaced the controllers before one of Apache Kafka's had sent the metadata.
+var errMoved = errors.New("the controllers were replaced")
+
+// ask finds out which program is at the address of a controller. If it is a Barnabas, ask also asks it about its cluster,
+// and returns the kind even if that fails.
+func (a *apacheControllers) ask(ctx context.Context, address string) (interbroker.ControllerKind, raftstore.Peer, error) {
+	ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
+	defer cancel()
+	kind, err := a.dialer.FindOut(ctx, address)
+	if kind != interbroker.BarnabasController {
+		return kind, raftstore.Peer{}, err
+	}
+	network := interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: a.dialer})
+	defer network.Close()
+	peer, err := raftstore.Ask(ctx, network, address, a.nodeID)
+	return kind, peer, err
+}
+
+// dial implements kraftstore.Options.Dial.
+func (a *apacheControllers) dial(ctx context.Context, address string) (kraftstore.Conn, error) {
+	conn, err := a.dialer.Connect(ctx, address)
+	if err != nil {
+		return nil, err // a nil *interbroker.Conn would be a non-nil kraftstore.Conn
+	}
+	return conn, nil
+}
+
+// awaitClusterID asks the controllers for the id of their cluster until one tells it, or ctx ends. A controller that has
+// just started answers UNSUPPORTED_VERSION until the quorum has a leader and it has read the metadata.
+func (a *apacheControllers) awaitClusterID(ctx context.Context, logger *slog.Logger) (string, error) {
+	for warned := time.Now(); ; {
+		id, err := a.clusterID(ctx)
+		if err == nil || errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+			return id, err
+		}
+		if time.Since(warned) > 5*time.Second {
+			logger.Warn("Waiting for a controller that tells the id of the cluster", "err", err)
+			warned = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+// clusterID asks each controller once for the id of the cluster.
+func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
+	const ofControllers = 2 // endpoint type
+	var failures []error
+	for _, address := range a.addresses {
+		ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
+		defer cancel()
+		conn, err := a.dial(ctx, address)
+		if err != nil {
+			failures = append(failures, err)
+			continue
+		}
+		defer conn.Close()
+		r := kmsg.NewPtrDescribeClusterRequest()
+		r.Version, r.EndpointType = 1, ofControllers
+		answer, err := conn.Request(ctx, r)
+		if err != nil {
+			failures = append(failures, err)
+			continue
+		}
+		described := answer.(*kmsg.DescribeClusterResponse)
+		if described.ErrorCode == 0 && described.ClusterID != "" {
+			return described.ClusterID, nil
+		}
+		failures = append(failures, fmt.Errorf("%s: %w", address, protocol.ErrorCode(described.ErrorCode)))
+	}
+	return "", fmt.Errorf("ask the controllers for the id of the cluster: %w", errors.Join(failures...))
+}
+
+// openApache opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
+// when they are replaced. If that happens before one of them has sent the metadata, openApache returns errMoved.
+func (s *Server) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
+	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
+	dir := filepath.Dir(embedded.Dir)
+	seen, _ := readFollowed(dir)
+	seen.clusterID = s.logs.ClusterID()
+	opening, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if _, err := s.apache.awaitMove(opening, func() followed { return seen }, logger); err == nil {
+			cancel(errMoved)
+		}
+	})
+	opened, err := s.followApache(opening, c, embedded.Controller.Schema, logger)
+	cancel(nil)
+	watching.Wait()
+	switch {
+	case err != nil && errors.Is(context.Cause(opening), errMoved):
+		logger.Info(movedBeforeStart)
+		return errMoved
+	case err != nil:
+		return err
+	}
+	moving := &movingStore{controllers: s.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
+	moving.start(s)
+	s.apache.store, s.store = opened, moving
+	return nil
+}
+
+// followApache returns a store with the metadata of Apache Kafka's controllers.
+func (s *Server) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
+	m := &c.Broker().Metadata
+	id := s.logs.ClusterID()
+	if id == "" {
+		var err error
+		if id, err = s.apache.awaitClusterID(ctx, logger); err != nil {
+			return nil, err
+		}
+	}
+	errSameID := fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", s.logs.NodeID())
+	if slices.ContainsFunc(m.Controllers, func(v config.Voter) bool { return v.ID == s.logs.NodeID() }) {
+		return nil, errSameID
+	}
+	opened, err := kraftstore.Open(ctx, kraftstore.Options{
+		Dial: s.apache.dial, Controllers: s.apache.addresses, Listener: m.ControllerListener,
+		NodeID: s.logs.NodeID(), ClusterID: id, DirectoryID: s.directoryID(), StoppedEpoch: s.logs.StoppedEpoch(),
+		HasDirectory: func(id protocol.UUID) bool {
+			return slices.ContainsFunc(s.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
+		},
+		Features: append(broker.SupportedFeatures(), followsMove), Schema: schema, Logger: logger,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(s.apache.addresses, ", "), err)
+	}
+	// Check the id again against the actual voters: controller.quorum.bootstrap.servers has no ids, and the controllers do
+	// not check for this conflict themselves.
+	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == s.logs.NodeID() }) {
+		return nil, errors.Join(errSameID, opened.Close())
+	}
+	return opened, nil
+}

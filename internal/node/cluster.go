@@ -1,0 +1,206 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// cluster holds this node's connections to the other nodes. Server.cluster is nil if this node has no controller listener
+// and follows no controller.
+type cluster struct {
+	network   *interbroker.Network
+	address   string // the address at which other nodes reach this node
+	voters    []raftstore.Voter
+	votes     bool
+	onlyVoter bool // the configuration names no other controller
+
+	// These authenticate and authorize the nodes that connect to the listener. They are nil if the nodes use a cluster secret.
+	security *security.Manager
+	store    *laterStore
+	access   *controllerAccess
+}
+
+// close closes the network, and stops the authentication and authorization of the controller listener.
+func (c *cluster) close() error {
+	if c.security != nil {
+		c.security.Close()
+		c.access.close()
+	}
+	return c.network.Close()
+}
+
+// laterStore stands in for the metadata store, which opens later than the controller listener that needs it. Until the store
+// is set, the metadata appears empty, so users whose credentials are in the metadata cannot log in yet.
+type laterStore struct {
+	atomic.Pointer[raftstore.Store]
+}
+
+// Image implements security.Store.
+func (s *laterStore) Image() *metadata.Image {
+	if store := s.Load(); store != nil {
+		return store.Image()
+	}
+	return metadata.EmptyImage()
+}
+
+// RemoveDelegationToken implements security.Store. It always refuses, because removing expired tokens is the broker's job.
+func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
+	return protocol.ErrNotController
+}
+
+// joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
+// because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
+func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*cluster, error) {
+	b := c.Broker()
+	// Of several controller listeners, open the one to which other nodes connect.
+	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
+	if i < 0 {
+		i = slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
+	}
+	if i < 0 {
+		if b.Metadata.NoController {
+			return s.followControllers(c)
+		}
+		return nil, nil
+	}
+	listener := b.Listeners[i]
+	out := &cluster{votes: b.Metadata.AutoJoin, onlyVoter: true}
+	for _, v := range b.Metadata.Controllers {
+		address := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
+		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: address})
+		if v.ID == nodeID(b) || v.ID < 0 && isOwnAddress(listener, v) {
+			out.address, out.votes = address, true
+		} else {
+			out.onlyVoter = false
+		}
+	}
+	if out.address == "" {
+		out.address = ownAddress(listener)
+	}
+	if len(out.voters) == 0 { // allowed without process.roles; this node is then the only voter
+		out.voters, out.votes = []raftstore.Voter{{NodeID: nodeID(b), Address: out.address}}, true
+	}
+	secret, err := interbroker.ClusterSecret(b)
+	if err != nil {
+		return nil, err
+	}
+	var authenticator interbroker.Authenticator
+	if secret == nil {
+		out.store, out.access = &laterStore{}, newControllerAccess(authorizer)
+		out.security = security.New(security.Options{NodeID: nodeID(b), Config: c, Store: out.store, Logger: s.logger})
+		l, err := out.security.Listen(ctx, listener)
+		if err != nil {
+			return nil, fmt.Errorf("controller listener %s: %w", listener.Name, err)
+		}
+		authenticator = l
+	}
+	dialer, err := interbroker.NewDialer(c, listener.Name, listener.Protocol, secret)
+	if err != nil {
+		return nil, err
+	}
+	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
+	if err != nil {
+		return nil, fmt.Errorf("open controller listener %s: %w", listener.Name, err)
+	}
+	if out.security != nil {
+		out.security.Start()
+	}
+	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Logger: s.logger}
+	if out.access != nil {
+		options.Authorize = out.access.authorize
+	}
+	out.network = interbroker.NewNetwork(socket, options)
+	return out, nil
+}
+
+// opened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
+// ACLs.
+func (c *cluster) opened(store *raftstore.Store) {
+	if c.security != nil {
+		c.store.Store(store)
+		c.access.follow(store, func() {
+			c.network.Recheck()
+			store.Recheck()
+		})
+	}
+}
+
+// auditControllerListener starts writing the listener's logins and refusals to the broker's audit log. A node that is
+// only a controller has no broker, and writes them to barnabas.audit.log.file.
+func (s *Server) auditControllerListener(c config.Audit) {
+	switch {
+	case s.cluster == nil:
+	case s.broker != nil:
+		s.stopAudit = s.cluster.network.Audit(s.broker.Audit)
+	case c.LogFile != "":
+		file, err := audit.OpenFile(c.LogFile)
+		if err != nil { // not fatal: the cluster needs its controller, and each audit event retries the file
+			s.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
+		}
+		to := audit.New(audit.Options{Sinks: []audit.Sink{file}, Node: s.NodeID(), Logger: s.logger})
+		stop := s.cluster.network.Audit(to)
+		s.stopAudit = func() {
+			stop()
+			to.Close()
+		}
+	}
+}
+
+// followControllers connects a node that is not a controller to the controllers. Such a node has no controller listener, so
+// it only makes outgoing connections.
+func (s *Server) followControllers(c *config.Config) (*cluster, error) {
+	m := &c.Broker().Metadata
+	secret, err := interbroker.ClusterSecret(c.Broker())
+	if err != nil {
+		return nil, err
+	}
+	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, secret)
+	if err != nil {
+		return nil, err
+	}
+	out := &cluster{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: s.logger})}
+	for _, v := range m.Controllers {
+		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})
+	}
+	return out, nil
+}
+
+// isOwnAddress reports whether an entry of controller.quorum.bootstrap.servers refers to this node. Such entries have no
+// node id, so it compares host and port.
+func isOwnAddress(l config.Listener, v config.Voter) bool {
+	if v.Port != l.Port && v.Port != l.AdvertisedPort {
+		return false
+	}
+	host, _ := os.Hostname()
+	return slices.Contains([]string{"localhost", "127.0.0.1", "::1", host, l.Host, l.AdvertisedHost}, v.Host)
+}
+
+func ownAddress(l config.Listener) string {
+	host, port := l.AdvertisedHost, l.AdvertisedPort
+	port = cmp.Or(port, l.Port)
+	host = cmp.Or(host, l.Host)
+	if host == "" {
+		host, _ = os.Hostname()
+	}
+	return net.JoinHostPort(host, strconv.Itoa(port))
+}
+
+// configure makes the metadata store use the cluster's network.
+func (c *cluster) configure(o *raftstore.Options) {
+	o.Network, o.Address, o.Voters, o.Votes = c.network, c.address, c.voters, c.votes
+}

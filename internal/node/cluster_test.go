@@ -1,0 +1,76 @@
+package node_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+)
+
+// freeAddress returns an address of this machine that nothing listens on. Its host is drawn, so that no other
+// test takes the port before it is used.
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String()
+}
+
+// The usual way to add brokers to a single node. Its own configuration does not say that they will come.
+func TestBrokersJoinASingleNode(t *testing.T) {
+	for key, value := range map[string]string{"controller.quorum.voters": "1@%s", "controller.quorum.bootstrap.servers": "%s", "": ""} {
+		t.Run(key, func(t *testing.T) {
+			controller := freeAddress(t)
+			common := []string{"controller.listener.names=CONTROLLER", "barnabas.cluster.secret=the secret of the cluster of a test"}
+			first, second := []string{"node.id=1", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://" + controller}, []string{"node.id=2", "process.roles=broker"}
+			if key != "" {
+				common = append(common, key+"="+fmt.Sprintf(value, controller))
+				first = append(first, "process.roles=broker,controller")
+			} else {
+				second = append(second, "controller.quorum.voters=1@"+controller)
+			}
+			b := brokertest.Start(t, append(first, common...)...)
+			brokertest.Start(t, append(second, common...)...)
+			if n := len(b.Store().Image().Brokers()); n != 2 {
+				t.Errorf("the cluster has %d brokers, not 2", n)
+			}
+		})
+	}
+}
+
+// The nodes have no controller listener. If a node took that for a sign that it is alone, each would begin a cluster of its own.
+func TestNodesThatNameEachOtherAreOneCluster(t *testing.T) {
+	var voters [3]string
+	for i := range voters {
+		voters[i] = fmt.Sprintf("%d@%s", i+1, freeAddress(t))
+	}
+	ids := map[string]bool{}
+	var mu sync.Mutex
+	var starting sync.WaitGroup
+	for i, voter := range voters {
+		starting.Go(func() {
+			host, _, _ := net.SplitHostPort(strings.SplitN(voter, "@", 2)[1])
+			b, err := brokertest.Open(fmt.Sprintf("node.id=%d", i+1), "listeners=PLAINTEXT://"+host+":0",
+				"controller.quorum.voters="+strings.Join(voters[:], ","), "barnabas.cluster.secret=the secret of the cluster of a test")
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			t.Cleanup(func() { b.Close() })
+			mu.Lock()
+			defer mu.Unlock()
+			ids[b.Store().Image().ClusterID()] = true
+		})
+	}
+	starting.Wait()
+	if len(ids) != 1 {
+		t.Errorf("there are %d clusters", len(ids))
+	}
+}

@@ -1,0 +1,91 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+)
+
+// MetadataDir returns the directory of the metadata store or, for a new broker, the directory to create it in. The default
+// is the first of log.dirs, but a store in any of them is found, so their order may change. If this broker had a store and
+// it is not where it is expected, MetadataDir returns an error that says where the store is or was. Creating a new store
+// instead would lose the broker's topics, users and ACLs.
+func MetadataDir(c *config.Config) (string, error) {
+	b := c.Broker()
+	configured, err := filepath.Abs(b.MetadataLogDir)
+	if err != nil {
+		return "", err
+	}
+	if hasStore(configured) {
+		return configured, nil
+	}
+	// noted lists the store locations that meta.properties files record; found lists the directories that have a store.
+	var noted, found []string
+	for _, dir := range b.LogDirs {
+		if dir, err = filepath.Abs(dir); err != nil {
+			return "", err
+		}
+		if hasStore(dir) {
+			found = append(found, dir)
+		}
+		p, err := log.ReadMetaProperties(log.OS{}, dir)
+		if err == nil && p.MetadataDir != "" && !slices.Contains(noted, p.MetadataDir) {
+			noted = append(noted, p.MetadataDir)
+		}
+	}
+	if len(found) == 1 && !c.IsSet("metadata.log.dir") {
+		return found[0], nil
+	}
+	for _, dir := range noted {
+		if hasStore(dir) && !slices.Contains(found, dir) {
+			found = append(found, dir)
+		}
+	}
+	const effect = "A new store would not know the topics, users and ACLs of this broker."
+	switch {
+	case len(found) > 0:
+		return "", fmt.Errorf("the metadata store %s is missing, but there is one in %s. %s Start with metadata.log.dir=%s, or move the directory %s from there",
+			filepath.Join(configured, raftstore.DirName), strings.Join(found, " and "), effect, found[0], raftstore.DirName)
+	case len(noted) > 0:
+		return "", fmt.Errorf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. To begin a new cluster, remove %s from all log.dirs",
+			filepath.Join(noted[0], raftstore.DirName), effect, log.MetaPropertiesName)
+	}
+	return configured, nil
+}
+
+// ApacheDirError means that a data directory belongs to Apache Kafka in KRaft mode, and that the broker was started without
+// --import.
+type ApacheDirError struct{ Dir string }
+
+func (e *ApacheDirError) Error() string {
+	return fmt.Sprintf("%s holds the data of an Apache Kafka cluster, which is converted only on request: there is no way back, because Apache Kafka cannot use the directory afterwards. "+
+		"To convert it, stop all nodes of the cluster, copy their data directories, and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
+}
+
+// CheckApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
+// has never run there. metadataDir is what MetadataDir returned.
+func CheckApacheDirs(b *config.Broker, metadataDir string) error {
+	if hasStore(metadataDir) {
+		return nil // already imported; Apache's metadata directory is left in place
+	}
+	for _, dir := range append([]string{metadataDir}, b.LogDirs...) {
+		// A read error is ignored, because the broker will not write to an unreadable directory either.
+		files, _ := os.ReadDir(filepath.Join(dir, kraftimport.DirName))
+		for _, file := range files {
+			extension := filepath.Ext(file.Name())
+			if info, err := file.Info(); err == nil && info.Size() > 0 && (extension == ".log" || extension == ".checkpoint") {
+				return &ApacheDirError{Dir: dir}
+			}
+		}
+	}
+	return nil
+}
+
+func hasStore(dir string) bool { return raftstore.Exists(filepath.Join(dir, raftstore.DirName)) }

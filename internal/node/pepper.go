@@ -1,0 +1,72 @@
+package node
+
+import (
+	"crypto/rand"
+	"crypto/sha512"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// pepperName is the name of a file next to the metadata store. For a SCRAM user that does not exist, the broker sends a fake
+// salt, so that clients cannot tell which users exist. The file holds the secret from which those salts are derived, and
+// only its owner can read it. The secret must survive restarts: real salts do not change, so a changed salt would show a
+// client that a user does not exist.
+const pepperName = "scram-salts"
+
+// pepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
+// replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
+func pepper(dir string, durable bool) (auth.Secret, error) {
+	path := filepath.Join(dir, pepperName)
+	info, err := os.Lstat(path)
+	if err == nil && info.Mode().IsRegular() && info.Size() == sha512.Size {
+		b, err := os.ReadFile(path)
+		return auth.NewSecret(string(b)), err
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return auth.Secret{}, err
+	}
+	b := make([]byte, sha512.Size)
+	rand.Read(b)
+	if err := replaceFile(path, b, durable); err != nil {
+		return auth.Secret{}, fmt.Errorf("make %s: %w", path, err)
+	}
+	return auth.NewSecret(string(b)), nil
+}
+
+// pepperDir returns the directory for the secret of a broker with an embedded store. That is the store's directory, unless
+// the broker made its secret in the first data directory before the metadata moved to the store.
+func pepperDir(storeDir, firstDataDir string) string {
+	_, inStore := os.Lstat(filepath.Join(storeDir, pepperName))
+	if _, err := os.Lstat(filepath.Join(firstDataDir, pepperName)); err == nil && inStore != nil {
+		return firstDataDir
+	}
+	return storeDir
+}
+
+// replaceFile replaces a file with one that only its owner can read. A crash leaves the old file or the new one, if durable
+// is true.
+func replaceFile(path string, content []byte, durable bool) error {
+	half := path + ".tmp"
+	os.Remove(half) // left by a killed process; if this fails, OpenFile below reports it
+	f, err := os.OpenFile(half, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if durable {
+		err = errors.Join(err, f.Sync())
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(half, path)
+	}
+	if err == nil && durable {
+		err = log.OS{}.SyncDir(filepath.Dir(path))
+	}
+	return err
+}

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+)
+
+// store is a metadata store that can report a fatal error, which ends the broker.
+type store interface {
+	metadata.Store
+	Failed() <-chan error
+}
+
+// embeddedOptions returns the options of an embedded store in dir, apart from its cluster and its first records.
+func (s *Server) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
+	return raftstore.Options{
+		Dir: dir, NodeID: s.logs.NodeID(), DirectoryID: s.directoryID(),
+		Controller:        decisions,
+		RebalanceInterval: b.Replication.LeaderImbalanceCheckInterval,
+		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
+		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
+		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
+		NoSync:            s.noSync,
+		Forming:           s.forming,
+		Logger:            logger,
+	}
+}
+
+// openEmbedded opens the embedded store, alone or as one node of a cluster.
+func (s *Server) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
+	b, dir, logger := c.Broker(), options.Dir, options.Logger
+	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
+	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
+	// ended before it stored anything.
+	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
+	copied, err := readCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
+	if err != nil {
+		return err
+	}
+	clusterID := s.logs.ClusterID()
+	if copied != nil {
+		if !raftstore.Exists(dir) {
+			if err := copied.check(s.logs); err != nil {
+				return err
+			}
+		}
+		clusterID = copied.ClusterID
+	}
+	initial := sync.OnceValues(func() ([]metadata.Record, error) {
+		if copied != nil {
+			logger.Info("The cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
+			return copied.Records, nil
+		}
+		records, err := s.importKRaft(ctx, c, filepath.Dir(dir), apache)
+		if n := s.logs.Count(); err == nil && n > 0 && len(records) == 0 {
+			err = fmt.Errorf("the data directories hold partitions (%d), but there is no cluster in the metadata store %s: a new cluster would not know them; "+
+				"restore the metadata store, or move the partitions away", n, dir)
+		}
+		return records, err
+	})
+	if s.cluster, err = s.joinCluster(ctx, c, authorizer); err != nil {
+		return err
+	}
+	if (s.cluster == nil || s.cluster.onlyVoter) && !raftstore.Exists(dir) {
+		if _, err := initial(); err != nil {
+			return err // fail before a new store is created
+		}
+	}
+	options.ClusterID, options.Initial, options.ContinuesLog = clusterID, initial, copied == nil
+	if s.cluster != nil {
+		s.cluster.configure(&options)
+		if s.cluster.votes {
+			options.Inherited = func() (*raftstore.Inherited, error) {
+				if copied != nil {
+					return &raftstore.Inherited{Epoch: copied.ControllerEpoch, End: copied.TimeMs}, nil
+				}
+				m, err := apache()
+				if m == nil || err != nil {
+					return nil, err
+				}
+				return &raftstore.Inherited{Epoch: m.Epoch, End: m.NextOffset, Voters: m.Voters}, nil
+			}
+		}
+	}
+	opened, err := raftstore.Open(ctx, options)
+	if err != nil {
+		return fmt.Errorf("open the metadata store: %w", err)
+	}
+	s.store = opened
+	if s.cluster != nil {
+		s.cluster.opened(opened)
+		if err := finishMove(filepath.Dir(dir), opened); err != nil {
+			return err
+		}
+	}
+	if b.Metadata.NoBroker && opened.Origin() != nil {
+		if err := checkNotOvertaken(filepath.Dir(dir), *opened.Origin(), apache); err != nil {
+			return err
+		}
+		if err := lockOutApache(filepath.Dir(dir)); err != nil {
+			logger.Warn("Cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
+		}
+	}
+	if copied != nil { // the copy is in the store now, and must not seed another cluster
+		if err := os.Remove(copied.Path); err != nil {
+			logger.Warn("The copy of the metadata in ZooKeeper cannot be removed", "err", err)
+		}
+	}
+	return nil
+}
+
+// refuseEmbedded is called when zookeeper.connect is set. It returns an error if this broker's metadata is in an embedded
+// store or in Apache Kafka's metadata log, or is about to move to an embedded store. Using ZooKeeper would silently abandon
+// that metadata.
+func refuseEmbedded(b *config.Broker) error {
+	if copied, err := readCopy(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
+		return err
+	} else if copied != nil {
+		return fmt.Errorf("zookeeper.connect is set, but %s says that the cluster is leaving ZooKeeper: remove zookeeper.connect, "+
+			"or go back with barnabas migrate cancel on all brokers", copied.Path)
+	}
+	for _, dir := range append(slices.Clone(b.LogDirs), b.MetadataLogDir) {
+		p, err := log.ReadMetaProperties(log.OS{}, dir)
+		if hasStore(dir) || err == nil && p.MetadataDir != "" {
+			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
+		}
+		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too
+			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): the partition metadata in ZooKeeper is out of date or belongs to another cluster. "+
+				"Remove zookeeper.connect, and start with --import to convert the directory", dir)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,212 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/zkstore"
+)
+
+// zooKeeperOptions say how this broker connects to the ensemble that zookeeper.connect names.
+func zooKeeperOptions(c *config.Config, logger *slog.Logger) (zkstore.Options, error) {
+	b := c.Broker()
+	login, err := zooKeeperLogin(c)
+	if err != nil {
+		return zkstore.Options{}, err
+	}
+	encryption, hasCertificate, err := zooKeeperTLS(c)
+	if err != nil {
+		return zkstore.Options{}, err
+	}
+	if b.ZooKeeper.SetACL && login == nil && !hasCertificate {
+		return zkstore.Options{}, errors.New("zookeeper.set.acl=true: znodes can be protected only if the broker logs in to ZooKeeper, with a Client section in the JAAS file or with a TLS client certificate")
+	}
+	return zkstore.Options{
+		Connect: b.ZooKeeper.Connect, SessionTimeout: b.ZooKeeper.SessionTimeout, ConnectTimeout: b.ZooKeeper.ConnectionTimeout,
+		TLS: encryption, SASL: login, SetACL: b.ZooKeeper.SetACL, Passwords: passwordEncoder(c), Logger: logger,
+	}, nil
+}
+
+// passwordEncoder returns the encoder for passwords in dynamic settings, as configured by password.encoder.*.
+func passwordEncoder(c *config.Config) zkstore.PasswordEncoder {
+	text := func(key string) string {
+		value, _ := c.Value("password.encoder." + key)
+		return value
+	}
+	number := func(key string) int {
+		n, _ := strconv.Atoi(text(key)) // checked by the configuration
+		return n
+	}
+	return zkstore.PasswordEncoder{
+		Secret: text("secret"), OldSecret: text("old.secret"), KeyFactory: text("keyfactory.algorithm"), Cipher: text("cipher.algorithm"),
+		KeyLength: number("key.length"), Iterations: number("iterations"),
+		IsPassword: func(key string) bool {
+			k := config.LookupBroker(key)
+			return k != nil && k.Sensitive()
+		},
+	}
+}
+
+// drawNodeID allocates a broker id in ZooKeeper, for a broker that has none.
+func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int32, error) {
+	options, err := zooKeeperOptions(c, logger)
+	if err != nil {
+		return -1, err
+	}
+	id, err := zkstore.DrawBrokerID(ctx, options, c.Broker().ZooKeeper.ReservedBrokerMaxID)
+	if err != nil {
+		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", err)
+	}
+	logger.Info("This broker got its id from ZooKeeper", "broker", id)
+	return id, nil
+}
+
+// openZooKeeper opens the store on the ensemble that zookeeper.connect names.
+func (s *Server) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
+	b := c.Broker()
+	options, err := zooKeeperOptions(c, logger)
+	if err != nil {
+		return err
+	}
+	if options.Dial, err = dialBrokers(c, running); err != nil {
+		return err
+	}
+	options.NodeID, options.ClusterID, options.Controller = s.logs.NodeID(), s.logs.ClusterID(), decisions
+	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
+	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
+	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
+	options.EmptyDisk = s.logs.Count() == 0 && !slices.ContainsFunc(b.LogDirs, func(dir string) bool {
+		_, err := log.ReadMetaProperties(log.OS{}, dir)
+		return err == nil
+	})
+	opened, err := zkstore.Open(ctx, options)
+	var empty *zkstore.EmptyDiskError
+	if errors.As(err, &empty) {
+		return fmt.Errorf("%w. Mount the old disk, or start the other brokers first; if none of them is in the ISR, elect one by "+
+			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: (echo broker.id=%d; echo cluster.id=%s) > %s",
+			err, options.NodeID, empty.ClusterID, filepath.Join(b.LogDirs[0], log.MetaPropertiesName))
+	}
+	if err != nil {
+		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, which needs no ZooKeeper, start with --override zookeeper.connect=)",
+			err, b.ZooKeeper.Connect)
+	}
+	if n := s.logs.Count(); n > 0 && opened.Image().TopicCount() == 0 {
+		return errors.Join(fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
+			n, b.ZooKeeper.Connect), opened.Close())
+	}
+	s.store = opened
+	return nil
+}
+
+// dialBrokers returns a function that connects to the inter-broker listener of another broker. The function uses the
+// settings in server.properties and, once this broker is running, also the dynamic settings.
+func dialBrokers(c *config.Config, running *atomic.Pointer[broker.Broker]) (func(context.Context, *metadata.Broker) (zkstore.Conn, error), error) {
+	listener := c.Broker().Listeners.InterBroker()
+	if listener == nil {
+		return nil, errors.New("inter.broker.listener.name names no listener")
+	}
+	var secret *interbroker.Secret // authenticates this broker on a PLAINTEXT listener
+	if listener.Protocol == config.Plaintext {
+		var err error
+		if secret, err = interbroker.ClusterSecret(c.Broker()); err != nil {
+			return nil, err
+		}
+	}
+	dialer, err := interbroker.NewDialer(c, listener.Name, listener.Protocol, secret)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, other *metadata.Broker) (zkstore.Conn, error) {
+		endpoint, ok := other.Endpoint(listener.Name)
+		if !ok {
+			return nil, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", other.ID, listener.Name)
+		}
+		current := dialer
+		if b := running.Load(); b != nil {
+			current = b.InterBroker()
+		}
+		conn, err := current.Connect(ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
+		if err != nil {
+			return nil, err // a nil *interbroker.Conn would be a non-nil zkstore.Conn
+		}
+		return conn, nil
+	}, nil
+}
+
+// zooKeeperLogin returns the mechanism by which the broker logs in to ZooKeeper, from the section Client of the JAAS file. It is nil if
+// there is no such section.
+func zooKeeperLogin(c *config.Config) (sasl.Mechanism, error) {
+	if strings.EqualFold(c.JVMProperty("zookeeper.sasl.client"), "false") {
+		return nil, nil
+	}
+	file, err := c.JAASFile(auth.ReadFile)
+	if err != nil {
+		return nil, err
+	}
+	section := cmp.Or(c.JVMProperty("zookeeper.sasl.clientconfig"), "Client")
+	entries := file[section]
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	if strings.HasSuffix(entries[0].Module, "Krb5LoginModule") {
+		login, err := interbroker.Kerberos(c, cmp.Or(c.JVMProperty("zookeeper.sasl.client.username"), "zookeeper"), entries)
+		if err != nil {
+			return nil, fmt.Errorf("log in to ZooKeeper by the section %s of the JAAS file: %w", section, err)
+		}
+		return login, nil
+	}
+	user, _ := entries[0].Option("username")
+	password, _ := entries[0].Option("password")
+	if user == "" || password == "" {
+		return nil, fmt.Errorf("the section %s of the JAAS file, by which the broker logs in to ZooKeeper, has no username and password", section)
+	}
+	return zkstore.Digest(user, password), nil
+}
+
+// zooKeeperTLS reads zookeeper.ssl.* and the equivalent system properties of ZooKeeper's own client. It returns a function
+// that yields the TLS settings for a new connection, or nil if TLS is off.
+func zooKeeperTLS(c *config.Config) (encryption func() *tls.Config, hasCertificate bool, err error) {
+	text := func(key, property string) string {
+		value, _ := c.Value(key)
+		if c.IsSet(key) {
+			return value
+		}
+		return cmp.Or(c.JVMProperty(property), value)
+	}
+	if !strings.EqualFold(text("zookeeper.ssl.client.enable", "zookeeper.client.secure"), "true") {
+		return nil, false, nil
+	}
+	verifyHost := !strings.EqualFold(c.JVMProperty("zookeeper.ssl.hostnameVerification"), "false")
+	if c.IsSet("zookeeper.ssl.endpoint.identification.algorithm") {
+		algorithm, _ := c.Value("zookeeper.ssl.endpoint.identification.algorithm")
+		verifyHost = algorithm != ""
+	}
+	property := strings.NewReplacer("keystore", "keyStore", "truststore", "trustStore", "enabled.protocols", "enabledProtocols", "cipher.suites", "ciphersuites")
+	o := tlsconf.ReadOptions(func(key string) string { return text("zookeeper."+key, "zookeeper."+property.Replace(key)) })
+	o.StrongSuitesOnly = c.IsStrict()
+	client, err := tlsconf.NewClient(o, verifyHost)
+	if err != nil {
+		return nil, false, fmt.Errorf("TLS to ZooKeeper: %w", err)
+	}
+	return client.Config, o.KeystoreLocation != "", nil
+}

@@ -1,0 +1,230 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/zkstore"
+)
+
+// ReadZooKeeper reads the metadata of the cluster that zookeeper.connect names.
+func ReadZooKeeper(ctx context.Context, c *config.Config) (*zkstore.Metadata, error) {
+	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	return zkstore.ReadMetadata(ctx, options)
+}
+
+// ReadConsumerOffsets reads the offsets in /consumers of the ensemble that zookeeper.connect names, by group.
+func ReadConsumerOffsets(ctx context.Context, c *config.Config) (map[string]map[protocol.TopicPartition]int64, error) {
+	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	return zkstore.ReadConsumerOffsets(ctx, options)
+}
+
+// Copy is the metadata of a cluster that is leaving ZooKeeper. It is kept in a file that seeds the embedded store:
+//
+//	magic, CRC-32C of the rest (4 bytes), time, controller epoch (8 bytes each), records
+//
+// The first record has the id of the cluster.
+type Copy struct {
+	Path            string
+	TimeMs          int64 // when ZooKeeper was read
+	ControllerEpoch int32
+	ClusterID       string
+	Records         []metadata.Record // all records except the first, which holds ClusterID
+}
+
+const (
+	copyName  = "copy-of-zookeeper"
+	copyMagic = "barnabas copy of zookeeper 1\n"
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// CopyPath returns the path of the file that holds a broker's Copy.
+func CopyPath(c *config.Config) string { return filepath.Join(c.Broker().MetadataLogDir, copyName) }
+
+// readCopy returns the copy from the first of these directories that has one, or nil if none has. dirs[0] is the metadata
+// directory and must be readable. Read errors in the other directories are ignored, because a failed data directory does not
+// stop the broker.
+func readCopy(dirs []string) (*Copy, error) {
+	for i, dir := range dirs {
+		path := filepath.Join(dir, copyName)
+		data, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) || err != nil && i > 0 {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		out, err := parseCopy(data)
+		if err != nil {
+			return nil, fmt.Errorf("%s, the copy of the metadata in ZooKeeper, is damaged: %w", path, err)
+		}
+		out.Path = path
+		return out, nil
+	}
+	return nil, nil
+}
+
+func parseCopy(data []byte) (*Copy, error) {
+	body, ok := bytes.CutPrefix(data, []byte(copyMagic))
+	if !ok || len(body) < 20 {
+		return nil, errors.New("it has another format")
+	}
+	if crc32.Checksum(body[4:], castagnoli) != binary.BigEndian.Uint32(body) {
+		return nil, errors.New("its checksum is wrong")
+	}
+	records, err := metadata.ParseRecords(body[20:])
+	if err != nil {
+		return nil, err
+	}
+	if len(records) == 0 {
+		return nil, errors.New("it is empty")
+	}
+	id, ok := records[0].(*metadata.ClusterIDRecord)
+	if !ok {
+		return nil, errors.New("it names no cluster")
+	}
+	return &Copy{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
+}
+
+// check returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
+// ZooKeeper after the copy was made, so that the directories now have newer leader epochs or different topics.
+func (c *Copy) check(logs *log.Manager) error {
+	if id := logs.ClusterID(); id != "" && id != c.ClusterID {
+		return fmt.Errorf("%s has the metadata of cluster %s, and the data directories belong to cluster %s", c.Path, c.ClusterID, id)
+	}
+	draft := metadata.NewDraft(metadata.EmptyImage())
+	for _, r := range c.Records {
+		if err := draft.Apply(r); err != nil {
+			return fmt.Errorf("%s: %w", c.Path, err)
+		}
+	}
+	image, _ := draft.Finish(1)
+	for l := range logs.Logs() {
+		tp := l.Partition()
+		p := image.Partition(tp)
+		if p == nil || !l.TopicID().IsZero() && l.TopicID() != image.Topic(tp.Topic).ID || l.LatestEpoch() >= p.LeaderEpoch {
+			return fmt.Errorf("%s is older than the data: partition %s has changed since, or is no longer part of the cluster. Nothing has been touched. "+
+				"Delete the copy with barnabas migrate cancel, set zookeeper.connect again, and make a new copy when all brokers have stopped", c.Path, tp)
+		}
+	}
+	return nil
+}
+
+// lockDirs locks the data directories, so that no broker can start on them until unlock is called.
+func lockDirs(b *config.Broker) (unlock func(), err error) {
+	var locks []io.Closer
+	unlock = func() {
+		for _, l := range locks {
+			l.Close()
+		}
+	}
+	for _, dir := range b.LogDirs {
+		path := filepath.Join(dir, ".lock")
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			// No broker has used this directory. If we created the lock file, the broker's user might be unable to open it.
+			continue
+		}
+		lock, err := log.OS{}.Lock(path)
+		if err != nil {
+			unlock()
+			return nil, fmt.Errorf("cannot lock %s; is the broker of this server.properties still running? %w", dir, err)
+		}
+		locks = append(locks, lock)
+	}
+	return unlock, nil
+}
+
+// WriteCopy saves the metadata of a cluster whose brokers have all stopped, so that this broker's embedded store can start
+// from it. It replaces an earlier copy.
+func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string, err error) {
+	b := c.Broker()
+	unlock, err := lockDirs(b)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	for _, dir := range append([]string{b.MetadataLogDir}, b.LogDirs...) {
+		if hasStore(dir) {
+			return "", fmt.Errorf("there is a metadata store in %s already", dir)
+		}
+	}
+	records := append([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: m.Image.ClusterID()}}, m.OfflineRecords()...)
+	body := binary.BigEndian.AppendUint64(nil, uint64(timeMs))
+	body = binary.BigEndian.AppendUint64(body, uint64(m.ControllerEpoch))
+	body = metadata.AppendRecords(body, records)
+	data := binary.BigEndian.AppendUint32([]byte(copyMagic), crc32.Checksum(body, castagnoli))
+	path = CopyPath(c)
+	if err := writeDurably(path, append(data, body...)); err != nil {
+		return "", err
+	}
+	back, err := readCopy([]string{filepath.Dir(path)})
+	if err == nil && len(back.Records) != len(records)-1 {
+		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records)-1)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s cannot be read back: %w", path, err)
+	}
+	return path, nil
+}
+
+// writeDurably replaces a file. The file contains passwords, so only its owner may read it. The command runs as the broker's
+// user, which therefore owns the file.
+func writeDurably(path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return platform.SyncDir(filepath.Dir(path))
+}
+
+// RemoveCopy undoes WriteCopy, unless the broker has already started from the copy.
+func RemoveCopy(c *config.Config) (path string, err error) {
+	b := c.Broker()
+	unlock, err := lockDirs(b)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	dirs := append([]string{b.MetadataLogDir}, b.LogDirs...)
+	for _, dir := range dirs {
+		if hasStore(dir) {
+			return "", fmt.Errorf("this broker has been started without ZooKeeper, and has its own metadata in %s since: there is no way back", dir)
+		}
+	}
+	found, err := readCopy(dirs)
+	if err != nil || found == nil {
+		return "", err
+	}
+	return found.Path, os.Remove(found.Path)
+}

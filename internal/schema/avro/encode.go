@@ -1,0 +1,184 @@
+package avro
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+// maxEncodeSteps limits the work of Encode. One value can take several steps, because defaults are filled in and union
+// branches are tried.
+const maxEncodeSteps = 10 * document.MaxDataValues
+
+// Encode appends the binary encoding of v, which is in Avro's JSON encoding; see Decode. It is lenient in two ways: a union
+// value may omit the name of its type, in which case the first branch that fits is used, and a record may omit fields that
+// have defaults. It rejects fields that the schema does not have.
+func (s *Schema) Encode(dst []byte, v *document.Value) ([]byte, error) {
+	e := encoder{out: dst}
+	err := e.value(s.root, v, 0)
+	if err == nil && len(e.out) > document.MaxDataBytes {
+		err = document.ErrDataTooLarge
+	}
+	return e.out, err
+}
+
+type encoder struct {
+	out       []byte
+	steps     int
+	inDefault bool // encoding a default, in which union values never name their branch
+}
+
+func (e *encoder) long(n int64) { e.out = binary.AppendVarint(e.out, n) }
+
+func (e *encoder) text(s string) {
+	e.long(int64(len(s)))
+	e.out = append(e.out, s...)
+}
+
+func (e *encoder) value(n *node, v *document.Value, depth int) error {
+	if e.steps += 1 + len(v.Text)/32; e.steps > maxEncodeSteps || depth > 2*document.MaxDepth || len(e.out) > document.MaxDataBytes {
+		return document.ErrDataTooLarge
+	}
+	switch k := n.kind; {
+	case k == kindUnion:
+		return e.union(n, v, depth)
+	case k == kindRecord && v.Kind == document.Object:
+		return e.record(n, v, depth)
+	case k == kindArray && v.Kind == document.Array, k == kindMap && v.Kind == document.Object:
+		return e.items(n, v, depth)
+	case e.simple(n, v):
+		return nil
+	}
+	return document.Mismatchf("the value is not a valid %s", n.fullName().shown())
+}
+
+// simple appends a value of a primitive, enum or fixed type. It returns false if the value is not of that type.
+func (e *encoder) simple(n *node, v *document.Value) bool {
+	switch k := n.kind; {
+	case k == kindNull:
+		return v.Kind == document.Null
+	case k == kindBoolean && v.Kind == document.Boolean:
+		e.out = append(e.out, 0)
+		if v.Text == "true" {
+			e.out[len(e.out)-1] = 1
+		}
+		return true
+	case (k == kindInt || k == kindLong) && v.Kind == document.Number:
+		i, err := strconv.ParseInt(v.Text, 10, 64)
+		e.long(i)
+		return err == nil && (k == kindLong || int64(int32(i)) == i)
+	case k == kindFloat && isFloat(v):
+		f, err := strconv.ParseFloat(v.Text, 32)
+		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
+		return err == nil
+	case k == kindDouble && isFloat(v):
+		f, err := strconv.ParseFloat(v.Text, 64)
+		e.out = binary.LittleEndian.AppendUint64(e.out, math.Float64bits(f))
+		return err == nil
+	case v.Kind != document.Text:
+		return false
+	case k == kindString:
+		e.text(v.Text)
+		return true
+	case k == kindEnum && n.symbolSet[v.Text]:
+		i := slices.Index(n.symbols, v.Text)
+		e.steps += i / 16
+		e.long(int64(i))
+		return true
+	case k == kindBytes || k == kindFixed:
+		b := make([]byte, 0, len(v.Text))
+		for _, r := range v.Text {
+			if r > 0xff {
+				return false
+			}
+			b = append(b, byte(r))
+		}
+		if k == kindBytes {
+			e.long(int64(len(b)))
+		}
+		e.out = append(e.out, b...)
+		return k == kindBytes || int64(len(b)) == n.size
+	}
+	return false
+}
+
+func isFloat(v *document.Value) bool {
+	return v.Kind == document.Number || v.Kind == document.Text && (v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity")
+}
+
+func (e *encoder) union(n *node, v *document.Value, depth int) error {
+	if v.Kind == document.Object && len(v.Keys) == 1 && !e.inDefault {
+		e.steps += len(n.branches) * (8 + len(v.Keys[0])/8) / 64
+		name := nameOf(v.Keys[0], "")
+		if i := slices.IndexFunc(n.branches, func(b *node) bool { return b.fullName() == name }); i >= 0 {
+			e.long(int64(i))
+			return e.value(n.branches[i], &v.Items[0], depth+1)
+		}
+	}
+	start, err := len(e.out), error(nil)
+	for i, b := range n.branches {
+		if b.kind == kindNull && v.Kind != document.Null {
+			continue
+		}
+		if v.Kind == document.Text && (b.kind == kindFloat || b.kind == kindDouble) {
+			continue // without a type name, "NaN" is taken as a string, not as a float
+		}
+		e.out = e.out[:start]
+		e.long(int64(i))
+		if err = e.value(b, v, depth+1); err == nil || errors.Is(err, document.ErrDataTooLarge) {
+			return err
+		}
+		e.steps += 10 // building the error is work too
+	}
+	if len(n.branches) == 2 && err != nil && (n.branches[0].kind == kindNull || n.branches[1].kind == kindNull) {
+		return err
+	}
+	return document.Mismatchf("the value fits no branch of the union")
+}
+
+func (e *encoder) record(n *node, v *document.Value, depth int) error {
+	for _, key := range v.Keys {
+		e.steps += 1 + len(key)/32
+		if _, ok := n.byName[key]; !ok {
+			return document.Mismatchf("the record has no field %q", key)
+		}
+	}
+	was := e.inDefault
+	defer func() { e.inDefault = was }()
+	for i := range n.fields {
+		f := &n.fields[i]
+		e.steps += len(f.name) / 32
+		given := v.Get(f.name)
+		if e.inDefault = was || given == nil; given == nil {
+			given = f.initial
+		}
+		if given == nil {
+			return document.Mismatchf("the field %q is missing", f.name)
+		}
+		if err := e.value(f.of, given, depth+1); err != nil {
+			return document.In(f.name, err)
+		}
+	}
+	return nil
+}
+
+func (e *encoder) items(n *node, v *document.Value, depth int) error {
+	if len(v.Items) > 0 {
+		e.long(int64(len(v.Items)))
+	}
+	for i := range v.Items {
+		if n.kind == kindMap {
+			e.steps += len(v.Keys[i]) / 32
+			e.text(v.Keys[i])
+		}
+		if err := e.value(n.items, &v.Items[i], depth+1); err != nil {
+			return document.In(strconv.Itoa(i), err)
+		}
+	}
+	e.long(0)
+	return nil
+}

@@ -1,0 +1,557 @@
+package avro
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+// Schema is a parsed Avro schema.
+type Schema struct {
+	root *node
+}
+
+type kind uint8
+
+const (
+	kindNull kind = iota
+	kindBoolean
+	kindInt
+	kindLong
+	kindFloat
+	kindDouble
+	kindBytes
+	kindString
+	kindRecord
+	kindEnum
+	kindFixed
+	kindArray
+	kindMap
+	kindUnion
+)
+
+var kindNames = [...]string{"null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "enum", "fixed", "array", "map", "union"}
+
+func (k kind) String() string { return kindNames[k] }
+
+func (k kind) isNamed() bool { return k == kindRecord || k == kindEnum || k == kindFixed }
+
+// primitives are the types without parts, by name.
+var primitives = map[string]kind{"null": kindNull, "boolean": kindBoolean, "int": kindInt, "long": kindLong,
+	"float": kindFloat, "double": kindDouble, "bytes": kindBytes, "string": kindString}
+
+// node is a type. A named type has a single node, and all references point to it, so a type can contain itself.
+type node struct {
+	kind  kind
+	props []property // all attributes that Avro does not define, logicalType among them
+
+	// The fields in this group are set for named types only.
+	name
+	aliases  []name
+	doc      *string
+	imported bool // it is defined in another schema
+
+	isError bool           // a record that was declared with the type "error"
+	fields  []field        // set for a record
+	byName  map[string]int // index into fields, by field name
+
+	symbols       []string // set for an enum
+	symbolSet     map[string]bool
+	defaultSymbol *string
+
+	size int64 // the length in bytes of a fixed type
+
+	items    *node   // the element type of an array or map
+	branches []*node // the alternatives of a union
+}
+
+type field struct {
+	name    string
+	owner   *node // the record that contains the field
+	of      *node
+	doc     *string
+	initial *document.Value // the default; nil for none
+	order   string          // "" for ascending
+	aliases []string
+	props   []property
+}
+
+type property struct {
+	key string
+	v   document.Value
+}
+
+// maxNameBytes limits a namespace, a name and an alias. Names are hashed and compared in many places.
+const maxNameBytes = 4096
+
+// name is the name of a type with its namespace. The two parts are joined only when the schema's text is written. Everything
+// inside a type inherits its namespace, so a joined copy for each type, field or alias could take gigabytes.
+type name struct {
+	space string
+	local string
+}
+
+// nameOf splits a name at its last dot. A name without a dot belongs to the enclosing namespace.
+func nameOf(text, space string) name {
+	if i := strings.LastIndexByte(text, '.'); i > 0 {
+		return name{text[:i], text[i+1:]}
+	}
+	return name{space, text}
+}
+
+func (n name) String() string {
+	if n.space == "" {
+		return n.local
+	}
+	return n.space + "." + n.local
+}
+
+// fullName returns the name of the type. For a type without a name it returns the name of the kind.
+func (n *node) fullName() name {
+	if !n.kind.isNamed() {
+		return name{local: n.kind.String()}
+	}
+	return n.name
+}
+
+// shown returns the name, truncated for use in an error message.
+func (n name) shown() string { return name{document.Shown(n.space), document.Shown(n.local)}.String() }
+
+// maxDefaultChecks limits the work to check defaults. A default of a union is tried with each branch, whose records can
+// contain unions again, so the work can grow exponentially.
+const maxDefaultChecks = 200_000
+
+// Parse parses a schema. The schema can use the named types of the imports, and each import can use those of the imports
+// before it.
+func Parse(text string, imports ...document.Import) (*Schema, error) {
+	p := parser{named: map[name]*node{}}
+	for _, i := range imports {
+		if _, err := p.read(i.Text); err != nil {
+			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
+		}
+	}
+	for _, n := range p.named {
+		n.imported = true
+	}
+	root, err := p.read(text)
+	if err != nil {
+		return nil, err
+	}
+	// Defaults are checked last, because the types that they refer to are complete only now.
+	for _, f := range p.defaults {
+		fits, err := p.fits(f.of, f.initial)
+		if err != nil {
+			return nil, err
+		}
+		if !fits {
+			return nil, fmt.Errorf("the default of field %s is not a valid %s", f.owner.shown()+"."+document.Shown(f.name), f.of.fullName().shown())
+		}
+	}
+	return &Schema{root}, nil
+}
+
+func (p *parser) read(text string) (*node, error) {
+	v, err := p.documents.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return p.parse(&v, "")
+}
+
+type parser struct {
+	documents     document.Parser
+	named         map[name]*node
+	defaults      []*field
+	defaultChecks int
+	symbols       int
+	aliasBytes    int // see addAliases
+}
+
+// parse parses a type. space is the enclosing namespace.
+func (p *parser) parse(v *document.Value, space string) (*node, error) {
+	switch v.Kind {
+	case document.Text:
+		if k, ok := primitives[v.Text]; ok {
+			return &node{kind: k}, nil
+		}
+		return p.reference(v.Text, space)
+	case document.Array:
+		return p.parseUnion(v, space)
+	case document.Object:
+		return p.parseObject(v, space)
+	}
+	return nil, fmt.Errorf("a type must be a name, an object or a list, not %.100s", v.Text)
+}
+
+func (p *parser) reference(text, space string) (*node, error) {
+	full := nameOf(text, space)
+	if n := p.named[full]; n != nil {
+		return n, nil
+	}
+	if n := p.named[nameOf(text, "")]; n != nil { // as in Avro's own parser, a type without a namespace is also found from within one
+		return n, nil
+	}
+	return nil, fmt.Errorf("there is no type %q", full.shown())
+}
+
+func (p *parser) parseUnion(v *document.Value, space string) (*node, error) {
+	n := &node{kind: kindUnion}
+	seen := map[name]bool{}
+	for i := range v.Items {
+		b, err := p.parse(&v.Items[i], space)
+		if err != nil {
+			return nil, err
+		}
+		if b.kind == kindUnion {
+			return nil, errors.New("a union cannot contain a union")
+		}
+		full := b.fullName()
+		if seen[full] {
+			return nil, fmt.Errorf("a union has %s twice", full.shown())
+		}
+		seen[full] = true
+		n.branches = append(n.branches, b)
+	}
+	return n, nil
+}
+
+func (p *parser) parseObject(v *document.Value, space string) (*node, error) {
+	t := v.Get("type")
+	if t == nil {
+		return nil, errors.New("a type has no attribute \"type\"")
+	}
+	if t.Kind != document.Text {
+		return p.parse(t, space)
+	}
+	if k, ok := primitives[t.Text]; ok {
+		return &node{kind: k, props: propertiesOf(v, typeAttributes)}, nil
+	}
+	switch t.Text {
+	case "record", "error", "enum", "fixed":
+		return p.parseNamed(v, t.Text, space)
+	case "array", "map":
+		n, attribute := &node{kind: kindArray, props: propertiesOf(v, typeAttributes)}, "items"
+		if t.Text == "map" {
+			n.kind, attribute = kindMap, "values"
+		}
+		items := v.Get(attribute)
+		if items == nil {
+			return nil, fmt.Errorf("the %s has no attribute %q", t.Text, attribute)
+		}
+		var err error
+		n.items, err = p.parse(items, space)
+		return n, err
+	}
+	return p.reference(t.Text, space)
+}
+
+// Attributes that Avro defines. All others are properties.
+var (
+	typeAttributes  = words("type name namespace doc fields items values symbols size aliases")
+	enumAttributes  = words("type name namespace doc fields items values symbols size aliases default")
+	fieldAttributes = words("name type doc default order aliases")
+)
+
+func words(text string) map[string]bool {
+	set := map[string]bool{}
+	for _, w := range strings.Fields(text) {
+		set[w] = true
+	}
+	return set
+}
+
+func propertiesOf(v *document.Value, defined map[string]bool) (props []property) {
+	for i, k := range v.Keys {
+		if !defined[k] {
+			props = append(props, property{k, v.Items[i]})
+		}
+	}
+	return props
+}
+
+func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error) {
+	n := &node{isError: what == "error"}
+	if err := n.readName(v, space); err != nil {
+		return nil, err
+	}
+	if _, ok := primitives[n.local]; ok && n.space == "" {
+		return nil, fmt.Errorf("a type cannot have the name %s", n.local)
+	}
+	if p.named[n.name] != nil {
+		return nil, fmt.Errorf("the type %s is defined twice", n.shown())
+	}
+	p.named[n.name] = n
+	var err error
+	if n.doc, err = textOf(v, "doc"); err != nil {
+		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+	}
+	aliases, err := namesOf(v, "aliases")
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+	}
+	if err := p.addAliases(n, aliases); err != nil {
+		return nil, err
+	}
+	switch what {
+	case "enum":
+		n.kind, n.props = kindEnum, propertiesOf(v, enumAttributes)
+		err = p.readSymbols(n, v)
+	case "fixed":
+		n.kind, n.props = kindFixed, propertiesOf(v, typeAttributes)
+		size := v.Get("size")
+		if size == nil || size.Kind != document.Number {
+			err = errors.New("it has no size")
+		} else if n.size, err = strconv.ParseInt(size.Text, 10, 32); err != nil || n.size < 0 {
+			err = fmt.Errorf("%.100s is not a size", size.Text)
+		}
+	default:
+		n.kind, n.props = kindRecord, propertiesOf(v, typeAttributes)
+		err = p.readFields(n, v)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+	}
+	return n, nil
+}
+
+// addAliases adds the aliases of a type, and limits their total size. An alias that has the name of a primitive type is
+// written with its full namespace in the schema's text, so even a short list of such aliases could produce hundreds of
+// megabytes.
+func (p *parser) addAliases(n *node, aliases []string) error {
+	for _, text := range aliases {
+		if len(text) > maxNameBytes {
+			return errLongName
+		}
+		alias := nameOf(text, n.space)
+		if _, ok := primitives[alias.local]; ok {
+			p.aliasBytes += len(alias.space)
+		}
+		if p.aliasBytes > document.MaxTextBytes {
+			return fmt.Errorf("the aliases of the schema have more than %d bytes with their namespaces", document.MaxTextBytes)
+		}
+		n.aliases = append(n.aliases, alias)
+	}
+	return nil
+}
+
+// readName reads the name and the namespace of a type. A name with a dot includes its namespace. Otherwise the "namespace"
+// attribute applies or, if there is none, the enclosing namespace.
+func (n *node) readName(v *document.Value, space string) error {
+	text, err := textOf(v, "name")
+	if err != nil {
+		return err
+	}
+	if text == nil {
+		return errors.New("a record, enum or fixed has no name")
+	}
+	if own, err := textOf(v, "namespace"); err != nil {
+		return err
+	} else if own != nil {
+		space = *own
+	}
+	if local, ok := strings.CutPrefix(*text, "."); ok && !strings.Contains(local, ".") { // the name's namespace is empty
+		n.name = name{"", local}
+	} else {
+		n.name = nameOf(*text, space)
+	}
+	if len(n.space) > maxNameBytes {
+		return errLongName
+	}
+	return checkName(n.local)
+}
+
+var errLongName = fmt.Errorf("a name has more than %d bytes", maxNameBytes)
+
+func checkName(name string) error {
+	for i, r := range name {
+		if !unicode.IsLetter(r) && r != '_' && (i == 0 || !unicode.IsDigit(r)) {
+			return fmt.Errorf("%.200q is not a valid name", name)
+		}
+	}
+	switch {
+	case name == "":
+		return errors.New("a name is empty")
+	case len(name) > maxNameBytes:
+		return errLongName
+	}
+	return nil
+}
+
+// maxSymbols limits the symbols of all enums in a schema and its imports. A symbol costs more than another JSON value, because
+// it is checked and put into a map.
+const maxSymbols = 10_000
+
+func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
+	symbols := v.Get("symbols")
+	if symbols == nil || symbols.Kind != document.Array {
+		return errors.New("it has no symbols")
+	}
+	if p.symbols += len(symbols.Items); p.symbols > maxSymbols {
+		return fmt.Errorf("the enums of the schema have more than %d symbols", maxSymbols)
+	}
+	if n.symbols, err = namesOf(v, "symbols"); err != nil {
+		return err
+	}
+	n.symbolSet = make(map[string]bool, len(n.symbols))
+	for _, s := range n.symbols {
+		if err := checkName(s); err != nil {
+			return err
+		}
+		if n.symbolSet[s] {
+			return fmt.Errorf("symbol %s appears twice", document.Shown(s))
+		}
+		n.symbolSet[s] = true
+	}
+	if n.defaultSymbol, err = textOf(v, "default"); err == nil && n.defaultSymbol != nil && !n.symbolSet[*n.defaultSymbol] {
+		return fmt.Errorf("the default %.200q is not a symbol", *n.defaultSymbol)
+	}
+	return err
+}
+
+func (p *parser) readFields(n *node, v *document.Value) error {
+	fields := v.Get("fields")
+	if fields == nil || fields.Kind != document.Array {
+		return errors.New("it has no fields")
+	}
+	n.fields, n.byName = make([]field, len(fields.Items)), make(map[string]int, len(fields.Items))
+	for i := range fields.Items {
+		fv, f := &fields.Items[i], &n.fields[i]
+		if fv.Kind != document.Object {
+			return errors.New("a field is not an object")
+		}
+		name, err := textOf(fv, "name")
+		if err != nil {
+			return err
+		}
+		if name == nil {
+			return errors.New("a field has no name")
+		}
+		if err := checkName(*name); err != nil {
+			return err
+		}
+		if _, twice := n.byName[*name]; twice {
+			return fmt.Errorf("field %s appears twice", document.Shown(*name))
+		}
+		n.byName[*name] = i
+		f.name, f.owner, f.props = *name, n, propertiesOf(fv, fieldAttributes)
+		if f.doc, err = textOf(fv, "doc"); err != nil {
+			return err
+		}
+		if f.aliases, err = namesOf(fv, "aliases"); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(f.aliases, func(a string) bool { return len(a) > maxNameBytes }) {
+			return errLongName
+		}
+		order, err := textOf(fv, "order")
+		switch {
+		case err != nil:
+			return err
+		case order == nil || strings.EqualFold(*order, "ascending"):
+		case strings.EqualFold(*order, "descending") || strings.EqualFold(*order, "ignore"):
+			f.order = strings.ToLower(*order)
+		default:
+			return fmt.Errorf("field %s: %.100q is not a valid sort order", document.Shown(f.name), *order)
+		}
+		t := fv.Get("type")
+		if t == nil {
+			return fmt.Errorf("field %s has no type", document.Shown(f.name))
+		}
+		if f.of, err = p.parse(t, n.space); err != nil {
+			return err
+		}
+		if f.initial = fv.Get("default"); f.initial != nil {
+			p.defaults = append(p.defaults, f)
+		}
+	}
+	return nil
+}
+
+func textOf(v *document.Value, attribute string) (*string, error) {
+	a := v.Get(attribute)
+	if a == nil || a.Kind == document.Null {
+		return nil, nil
+	}
+	if a.Kind != document.Text {
+		return nil, fmt.Errorf("the attribute %q is not a string", attribute)
+	}
+	return &a.Text, nil
+}
+
+func namesOf(v *document.Value, attribute string) (names []string, err error) {
+	a := v.Get(attribute)
+	if a == nil || a.Kind == document.Null {
+		return nil, nil
+	}
+	if a.Kind != document.Array {
+		return nil, fmt.Errorf("the attribute %q is not a list", attribute)
+	}
+	names = slices.Grow(names, len(a.Items))
+	for _, item := range a.Items {
+		if item.Kind != document.Text {
+			return nil, fmt.Errorf("the attribute %q has %.100s, which is not a name", attribute, item.Text)
+		}
+		names = append(names, item.Text)
+	}
+	return names, nil
+}
+
+// fits reports whether a default is valid for a type. For a union it must be valid for one of the branches.
+func (p *parser) fits(n *node, v *document.Value) (bool, error) {
+	if p.defaultChecks++; p.defaultChecks > maxDefaultChecks {
+		return false, errors.New("the defaults of the schema are too complex")
+	}
+	switch n.kind {
+	case kindNull:
+		return v.Kind == document.Null, nil
+	case kindBoolean:
+		return v.Kind == document.Boolean, nil
+	case kindInt, kindLong:
+		i, err := strconv.ParseInt(v.Text, 10, 64)
+		return v.Kind == document.Number && err == nil && (n.kind == kindLong || i >= math.MinInt32 && i <= math.MaxInt32), nil
+	case kindFloat, kindDouble:
+		return v.Kind == document.Number, nil
+	case kindBytes, kindString, kindEnum, kindFixed:
+		return v.Kind == document.Text, nil
+	case kindArray, kindMap:
+		if n.kind == kindArray != (v.Kind == document.Array) || n.kind == kindMap != (v.Kind == document.Object) {
+			return false, nil
+		}
+		for i := range v.Items {
+			if ok, err := p.fits(n.items, &v.Items[i]); !ok {
+				return false, err
+			}
+		}
+		return true, nil
+	case kindUnion:
+		for _, b := range n.branches {
+			if ok, err := p.fits(b, v); ok || err != nil {
+				return ok, err
+			}
+		}
+		return false, nil
+	}
+	if v.Kind != document.Object {
+		return false, nil
+	}
+	p.defaultChecks += len(n.fields) / 10 // fields that the default omits cost time too, but less
+	for i := range n.fields {
+		f := &n.fields[i]
+		given := v.Get(f.name)
+		if given == nil && f.initial == nil {
+			return false, nil
+		}
+		if given != nil {
+			if ok, err := p.fits(f.of, given); !ok {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,171 @@
+package avro
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+// Text returns the schema in a canonical form: without white space, and with its attributes in the order in which Avro's
+// own library writes them. Registries compare schemas by this text. If normalize is true, the properties that Avro does
+// not define are sorted too.
+func (s *Schema) Text(normalize bool) string {
+	w := textWriter{normalize: normalize, written: map[*node]bool{}}
+	w.write(s.root, "")
+	return w.b.String()
+}
+
+type textWriter struct {
+	b         bytes.Buffer
+	normalize bool
+	written   map[*node]bool // named types that were written; after that, their name is enough
+}
+
+// write writes a type. space is the enclosing namespace.
+func (w *textWriter) write(n *node, space string) {
+	if n.kind.isNamed() {
+		w.writeNamed(n, space)
+		return
+	}
+	switch n.kind {
+	case kindUnion:
+		w.b.WriteByte('[')
+		for i, b := range n.branches {
+			w.comma(i)
+			w.write(b, space)
+		}
+		w.b.WriteByte(']')
+		return
+	case kindArray:
+		w.b.WriteString(`{"type":"array","items":`)
+		w.write(n.items, space)
+	case kindMap:
+		w.b.WriteString(`{"type":"map","values":`)
+		w.write(n.items, space)
+	default:
+		if len(n.props) == 0 {
+			w.text(n.kind.String())
+			return
+		}
+		w.b.WriteString(`{"type":`)
+		w.text(n.kind.String())
+	}
+	w.properties(n.props)
+	w.b.WriteByte('}')
+}
+
+func (w *textWriter) writeNamed(n *node, space string) {
+	if w.written[n] || n.imported {
+		w.text(n.relativeTo(space))
+		return
+	}
+	w.written[n] = true
+	w.b.WriteString(`{"type":`)
+	if n.isError {
+		w.text("error")
+	} else {
+		w.text(n.kind.String())
+	}
+	w.attribute("name", n.local)
+	if n.space != space {
+		w.attribute("namespace", n.space)
+	}
+	if n.doc != nil {
+		w.attribute("doc", *n.doc)
+	}
+	switch n.kind {
+	case kindRecord:
+		w.b.WriteString(`,"fields":[`)
+		for i := range n.fields {
+			w.comma(i)
+			w.field(&n.fields[i], n.space)
+		}
+		w.b.WriteByte(']')
+	case kindEnum:
+		w.names("symbols", n.symbols)
+		if n.defaultSymbol != nil {
+			w.attribute("default", *n.defaultSymbol)
+		}
+	case kindFixed:
+		w.b.WriteString(`,"size":` + strconv.FormatInt(n.size, 10))
+	}
+	w.properties(n.props)
+	if len(n.aliases) > 0 {
+		aliases := make([]string, len(n.aliases))
+		for i, a := range n.aliases {
+			aliases[i] = a.relativeTo(n.space)
+		}
+		w.names("aliases", aliases)
+	}
+	w.b.WriteByte('}')
+}
+
+// relativeTo returns the text by which a type is referred to from within a namespace.
+func (n name) relativeTo(space string) string {
+	if _, primitive := primitives[n.local]; n.space == space && !primitive {
+		return n.local
+	}
+	return n.String()
+}
+
+func (w *textWriter) field(f *field, space string) {
+	w.b.WriteString(`{"name":`)
+	w.text(f.name)
+	w.b.WriteString(`,"type":`)
+	w.write(f.of, space)
+	if f.doc != nil {
+		w.attribute("doc", *f.doc)
+	}
+	if f.initial != nil {
+		w.b.WriteString(`,"default":`)
+		w.value(f.initial)
+	}
+	if f.order != "" {
+		w.attribute("order", f.order)
+	}
+	if len(f.aliases) > 0 {
+		w.names("aliases", f.aliases)
+	}
+	w.properties(f.props)
+	w.b.WriteByte('}')
+}
+
+func (w *textWriter) properties(props []property) {
+	if w.normalize {
+		props = slices.Clone(props)
+		slices.SortFunc(props, func(a, b property) int { return strings.Compare(a.key, b.key) })
+	}
+	for i := range props {
+		w.b.WriteByte(',')
+		w.text(props[i].key)
+		w.b.WriteByte(':')
+		w.value(&props[i].v)
+	}
+}
+
+func (w *textWriter) attribute(name, text string) {
+	w.b.WriteString(`,"` + name + `":`)
+	w.text(text)
+}
+
+func (w *textWriter) names(attribute string, names []string) {
+	w.b.WriteString(`,"` + attribute + `":[`)
+	for i, name := range names {
+		w.comma(i)
+		w.text(name)
+	}
+	w.b.WriteByte(']')
+}
+
+func (w *textWriter) comma(i int) {
+	if i > 0 {
+		w.b.WriteByte(',')
+	}
+}
+
+func (w *textWriter) text(s string) { document.AppendText(&w.b, s) }
+
+func (w *textWriter) value(v *document.Value) { v.AppendTo(&w.b, false) }

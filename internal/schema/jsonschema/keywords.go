@@ -1,0 +1,256 @@
+package jsonschema
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+// keywords reads the keywords of one schema. It keeps the first error in the field err.
+type keywords struct {
+	p   *parser
+	l   location
+	err error
+}
+
+func (k *keywords) fail(keyword, want string) {
+	if k.err == nil {
+		k.err = fmt.Errorf("%q is not %s", keyword, want)
+	}
+}
+
+// get returns the value of a keyword, or nil if the schema does not have the keyword. If the value is not of one of the
+// given kinds, get records an error and returns nil.
+func (k *keywords) get(keyword, want string, kinds ...document.Kind) *document.Value {
+	v := k.l.v.Get(keyword)
+	if v != nil && !slices.Contains(kinds, v.Kind) {
+		k.fail(keyword, want)
+		return nil
+	}
+	return v
+}
+
+func (k *keywords) text(keyword string) *string {
+	if v := k.get(keyword, "a text", document.Text); v != nil {
+		return &v.Text
+	}
+	return nil
+}
+
+func (k *keywords) number(keyword string) *float64 {
+	v := k.get(keyword, "a number", document.Number)
+	if v == nil {
+		return nil
+	}
+	number, err := strconv.ParseFloat(v.Text, 64)
+	if err != nil && !errors.Is(err, strconv.ErrRange) {
+		k.fail(keyword, "a number")
+		return nil
+	}
+	return &number
+}
+
+func (k *keywords) texts(keyword string) (list []string) {
+	v := k.get(keyword, "a list", document.Array)
+	if v == nil {
+		return nil
+	}
+	for _, item := range v.Items {
+		if item.Kind != document.Text {
+			k.fail(keyword, "a list of strings")
+			return nil
+		}
+		list = append(list, item.Text)
+	}
+	return list
+}
+
+func (k *keywords) reference(reference string) *node {
+	l, known, err := k.p.find(k.l.base, reference)
+	if k.err != nil || err != nil || !known {
+		if k.err == nil {
+			k.err = err
+		}
+		if k.err == nil {
+			k.err = fmt.Errorf("the schema refers to %.200q, which is neither in it nor in its references", reference)
+		}
+		return nil
+	}
+	if l.v == nil {
+		return nil
+	}
+	return k.at(l)
+}
+
+func (k *keywords) at(l location) *node {
+	if k.err != nil {
+		return nil
+	}
+	n, err := k.p.parse(l)
+	k.err = err
+	return n
+}
+
+func (k *keywords) schema(keyword string) *node {
+	if v := k.l.v.Get(keyword); v != nil {
+		return k.at(location{v, k.l.base})
+	}
+	return nil
+}
+
+func (k *keywords) schemas(keyword string) (list []*node) {
+	v := k.get(keyword, "a list", document.Array)
+	if v == nil {
+		return nil
+	}
+	if len(v.Items) == 0 && keyword != "items" {
+		k.fail(keyword, "a non-empty list of schemas")
+	}
+	for i := range v.Items {
+		list = append(list, k.at(location{&v.Items[i], k.l.base}))
+	}
+	return list
+}
+
+func (k *keywords) schemasByName(keyword string) map[string]*node {
+	v := k.get(keyword, "an object", document.Object)
+	if v == nil {
+		return nil
+	}
+	all := make(map[string]*node, len(v.Keys))
+	for i, name := range v.Keys {
+		all[name] = k.at(location{&v.Items[i], k.l.base})
+	}
+	return all
+}
+
+// readValues reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
+func (k *keywords) readValues(n *node) {
+	if v := k.get("type", "a type or a list of types", document.Text, document.Array); v != nil {
+		names := []string{v.Text}
+		if v.Kind == document.Array {
+			names = k.texts("type")
+		}
+		n.types = 0
+		for _, name := range names {
+			if typesByName[name] == 0 {
+				k.fail("type", fmt.Sprintf("a type: %.100q", name))
+			}
+			n.types |= typesByName[name]
+		}
+	}
+	if values := k.get("enum", "a list", document.Array); values != nil {
+		n.enum = make(map[string]bool, len(values.Items))
+		for i := range values.Items {
+			n.enum[k.value(&values.Items[i])] = true
+		}
+	}
+	if v := k.l.v.Get("const"); v != nil {
+		one := k.value(v)
+		if n.enum == nil || n.enum[one] {
+			n.enum = map[string]bool{one: true}
+		} else {
+			n.enum = map[string]bool{}
+		}
+	}
+	for value := range n.enum {
+		n.enumTypes |= typesOf(value)
+	}
+	n.hasDefault = k.l.v.Get("default") != nil
+
+	n.multipleOf = k.number("multipleOf")
+	n.maximum, n.below = k.bound("maximum", "exclusiveMaximum")
+	n.minimum, n.above = k.bound("minimum", "exclusiveMinimum")
+	n.maxLength, n.minLength, n.pattern = k.number("maxLength"), k.number("minLength"), k.text("pattern")
+}
+
+// value returns a value of enum or const as sorted JSON. After an error it returns null.
+func (k *keywords) value(v *document.Value) string {
+	if k.err == nil && k.p.valueBytes > maxValueBytes {
+		k.err = fmt.Errorf("the values of enum and const have more than %d bytes", maxValueBytes)
+	}
+	if k.err != nil {
+		return "null"
+	}
+	text := v.Compact(true)
+	k.p.valueBytes += len(text)
+	return text
+}
+
+// typesOf returns the type of a JSON value. A number that is not an integer has both typeInteger and typeNumber, like the
+// schema type "number".
+func typesOf(value string) types {
+	switch value[0] {
+	case 'n':
+		return typeNull
+	case 't', 'f':
+		return typeBoolean
+	case '"':
+		return typeString
+	case '[':
+		return typeArray
+	case '{':
+		return typeObject
+	}
+	if number, err := strconv.ParseFloat(value, 64); err == nil && number == math.Trunc(number) {
+		return typeInteger
+	}
+	return typeInteger | typeNumber
+}
+
+// bound reads a numeric bound and returns its inclusive and its exclusive form. In draft 4, the exclusive keyword is a
+// boolean that modifies the inclusive one.
+func (k *keywords) bound(inclusive, exclusive string) (with, without *float64) {
+	with = k.number(inclusive)
+	switch v := k.l.v.Get(exclusive); {
+	case v == nil || v.Kind == document.Boolean && v.Text == "false":
+		return with, nil
+	case v.Kind == document.Boolean:
+		return nil, with
+	}
+	return with, k.number(exclusive)
+}
+
+// readStructure reads the keywords for arrays and objects, and those that combine schemas, such as allOf.
+func (k *keywords) readStructure(n *node) {
+	n.all = append(n.all, k.schemas("allOf")...)
+	n.any, n.one, n.not = k.schemas("anyOf"), k.schemas("oneOf"), k.schema("not")
+
+	n.maxItems, n.minItems = k.number("maxItems"), k.number("minItems")
+	if unique := k.get("uniqueItems", "a boolean", document.Boolean); unique != nil {
+		n.uniqueItems = unique.Text == "true"
+	}
+	if items := k.l.v.Get("items"); items != nil && items.Kind == document.Array { // up to draft 2019-09
+		n.tuple, n.items = k.schemas("items"), k.schema("additionalItems")
+	} else {
+		n.tuple, n.items = k.schemas("prefixItems"), k.schema("items")
+	}
+
+	n.maxProperties, n.minProperties = k.number("maxProperties"), k.number("minProperties")
+	// In draft 3, which is still in use, "required" is a boolean. That form is ignored.
+	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean {
+		n.required = k.texts("required")
+	}
+	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")
+	if n.properties != nil || n.patterns != nil {
+		n.propertyNames, n.patternNames = slices.Sorted(maps.Keys(n.properties)), slices.Sorted(maps.Keys(n.patterns))
+	}
+	n.additional, n.names = k.schema("additionalProperties"), k.schema("propertyNames")
+
+	for _, keyword := range otherKeywords {
+		if v := k.l.v.Get(keyword); v != nil {
+			if n.others == nil {
+				n.others = map[string]*document.Value{}
+			}
+			n.others[keyword] = v
+		}
+	}
+	for _, keyword := range []string{"definitions", "$defs"} { // they must be valid, even if nothing refers to them
+		k.schemasByName(keyword)
+	}
+}

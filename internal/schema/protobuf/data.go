@@ -1,0 +1,274 @@
+package protobuf
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/bufbuild/protocompile/linker"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+var errNoMessage = errors.New("the data names a message that the schema does not have")
+
+// errPieces rejects data in which a non-repeated message field appears more than once. The library would merge the pieces,
+// and the cost of that cannot be measured in advance. Serializers do not write such data.
+var errPieces = errors.New("a non-repeated message field appears more than once in the data")
+
+// Decode converts a message to the JSON format of Protocol Buffers. As written by Confluent's serializers, the data begins
+// with the path to the message's type within the file: a count followed by that many indexes, or a single 0 for the first
+// message. Fields that the schema does not have are left out. Decode returns [document.ErrDataTooLarge] if the JSON would
+// exceed maxBytes.
+func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
+	md, data := s.messageOf(data)
+	if md == nil {
+		return nil, errNoMessage
+	}
+	types := linker.ResolverFromFile(s.linked)
+	w := walk{types: types, maxBytes: maxBytes}
+	if err := w.message(md, data, 0); err != nil {
+		return nil, err
+	}
+	m := dynamicpb.NewMessage(md)
+	if err := (proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, Resolver: types}).Unmarshal(data, m); err != nil {
+		return nil, err
+	}
+	text, err := protojson.MarshalOptions{AllowPartial: true, EmitDefaultValues: true, Resolver: types}.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	var compact bytes.Buffer // the library adds white space at random
+	if err := json.Compact(&compact, text); err != nil {
+		return nil, err
+	}
+	if compact.Len() > maxBytes {
+		return nil, document.ErrDataTooLarge
+	}
+	return compact.Bytes(), nil
+}
+
+// messageOf returns the type that data names, nil if there is none, and the rest of the data.
+func (s *Schema) messageOf(data []byte) (md protoreflect.MessageDescriptor, rest []byte) {
+	count, size := binary.Varint(data)
+	in := s.linked.Messages()
+	if size <= 0 || in.Len() == 0 {
+		return nil, nil
+	}
+	if data = data[size:]; count == 0 {
+		return in.Get(0), data
+	}
+	for range count {
+		i, size := binary.Varint(data)
+		if size <= 0 || i < 0 || i >= int64(in.Len()) {
+			return nil, nil
+		}
+		md, data = in.Get(int(i)), data[size:]
+		in = md.Messages()
+	}
+	return md, data
+}
+
+// Encode is the reverse of Decode. message is the name of a message of the file, with or without the package; "" stands for
+// the first one.
+func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
+	md, err := s.named(message)
+	if err != nil {
+		return nil, err
+	}
+	v, err := document.ParseData(text)
+	if err != nil {
+		return nil, err
+	}
+	if steps := 0; !isSmall(&v, 0, 1, &steps) {
+		return nil, document.ErrDataTooLarge
+	}
+	m := dynamicpb.NewMessage(md)
+	if err := (protojson.UnmarshalOptions{Resolver: linker.ResolverFromFile(s.linked)}).Unmarshal(text, m); err != nil {
+		return nil, err
+	}
+	var indexes []int
+	for d := protoreflect.Descriptor(md); d.Parent() != nil; d = d.Parent() {
+		indexes = append(indexes, d.Index())
+	}
+	if len(indexes) == 1 && indexes[0] == 0 {
+		indexes = nil
+	}
+	dst = binary.AppendVarint(dst, int64(len(indexes)))
+	for _, i := range slices.Backward(indexes) {
+		dst = binary.AppendVarint(dst, int64(i))
+	}
+	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, m)
+}
+
+func (s *Schema) named(message string) (protoreflect.MessageDescriptor, error) {
+	if message == "" && s.linked.Messages().Len() > 0 {
+		return s.linked.Messages().Get(0), nil
+	}
+	for _, name := range []string{message, string(s.linked.Package()) + "." + message} {
+		if md, ok := s.linked.FindDescriptorByName(protoreflect.FullName(name)).(protoreflect.MessageDescriptor); ok {
+			return md, nil
+		}
+	}
+	return nil, fmt.Errorf("the schema has no message %.200q", message)
+}
+
+// messageSteps is the cost of one message, counted against document.MaxDataValues. The Protobuf library allocates a few
+// hundred bytes even for an empty message.
+const messageSteps = 4
+
+// isSmall reports whether a JSON value is small enough to pass to the library. The library parses the content of a
+// google.protobuf.Any once more for each enclosing Any; the parameter times is the resulting multiplier.
+func isSmall(v *document.Value, depth, times int, steps *int) bool {
+	if *steps += times * (1 + len(v.Text)/128); v.Kind == document.Object {
+		*steps += messageSteps
+		if v.Get("@type") != nil {
+			times++
+		}
+	}
+	for i := range v.Items {
+		if !isSmall(&v.Items[i], depth+1, times, steps) {
+			return false
+		}
+	}
+	return *steps <= document.MaxDataValues && depth <= 2*maxDepth
+}
+
+// walk estimates the cost of decoding a message before the library decodes it. The size of the data is no guide: two bytes
+// can be a whole message, whose JSON has the names of all its fields.
+type walk struct {
+	types           linker.Resolver
+	steps           int
+	bytes, maxBytes int // the size of the names and strings in the JSON so far, and its limit
+}
+
+func (w *walk) spend(steps, bytes int) error {
+	if w.steps, w.bytes = w.steps+steps, w.bytes+bytes; w.steps > document.MaxDataValues || w.bytes > w.maxBytes {
+		return document.ErrDataTooLarge
+	}
+	return nil
+}
+
+func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int) error {
+	if depth > maxDepth {
+		return document.ErrDataTooLarge
+	}
+	fields, names := md.Fields(), 0
+	for i := range fields.Len() {
+		fd := fields.Get(i)
+		if names += len(fd.JSONName()); fd.Enum() != nil {
+			names += len(fd.Enum().Values().Get(0).Name())
+		}
+	}
+	if err := w.spend(messageSteps+fields.Len()/2, names); err != nil {
+		return err
+	}
+	var typeURL, packed []byte // fields 1 and 2, in case the message is a google.protobuf.Any
+	var seen map[protowire.Number]bool
+	for len(data) > 0 {
+		number, wire, tagSize := protowire.ConsumeTag(data)
+		if tagSize < 0 {
+			return protowire.ParseError(tagSize)
+		}
+		size := protowire.ConsumeFieldValue(number, wire, data[tagSize:])
+		if size < 0 {
+			return protowire.ParseError(size)
+		}
+		value := data[tagSize : tagSize+size]
+		data = data[tagSize+size:]
+		switch wire {
+		case protowire.BytesType:
+			if value, _ = protowire.ConsumeBytes(value); number == 1 {
+				typeURL = value
+			} else if number == 2 {
+				packed = value
+			}
+		case protowire.StartGroupType:
+			w.steps += size / 64 // a group is scanned again at each level of nesting
+			value, _ = protowire.ConsumeGroup(number, value)
+		}
+		fd := w.fieldOf(md, number)
+		if fd != nil && fd.Message() != nil && fd.Cardinality() != protoreflect.Repeated {
+			if seen[number] {
+				return errPieces
+			}
+			if seen == nil {
+				seen = map[protowire.Number]bool{}
+			}
+			seen[number] = true
+		}
+		if err := w.field(fd, wire, value, depth); err != nil {
+			return err
+		}
+	}
+	if md.FullName() != "google.protobuf.Any" || typeURL == nil && packed == nil {
+		return nil
+	}
+	return w.content(typeURL, packed, depth)
+}
+
+// content measures what a google.protobuf.Any contains.
+func (w *walk) content(typeURL, packed []byte, depth int) error {
+	w.steps += 20 // the lookup searches all files
+	inner, err := w.types.FindMessageByURL(string(typeURL))
+	if err != nil {
+		return fmt.Errorf("the schema does not have the type %.200q", typeURL)
+	}
+	return w.message(inner.Descriptor(), packed, depth+1)
+}
+
+// fieldOf returns a field or an extension, nil if the schema has none with that number.
+func (w *walk) fieldOf(md protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
+	if fd := md.Fields().ByNumber(number); fd != nil || md.ExtensionRanges().Len() == 0 {
+		return fd
+	}
+	w.steps += 100 // the lookup searches all files
+	extension, err := w.types.FindExtensionByNumber(md.FullName(), number)
+	if err != nil {
+		return nil
+	}
+	w.bytes += len(extension.TypeDescriptor().FullName())
+	return extension.TypeDescriptor()
+}
+
+func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value []byte, depth int) error {
+	if fd == nil {
+		return w.spend(1, 0)
+	}
+	if oneof := fd.ContainingOneof(); oneof != nil {
+		w.steps += oneof.Fields().Len() / 8 // the library clears the other fields of the oneof
+	}
+	switch {
+	case fd.Message() != nil && (wire == protowire.BytesType || wire == protowire.StartGroupType):
+		return w.message(fd.Message(), value, depth+1)
+	case fd.Kind() == protoreflect.StringKind || fd.Kind() == protoreflect.BytesKind:
+		return w.spend(1, len(value))
+	}
+	for len(value) > 0 { // one number, or a packed list
+		number, size := protowire.ConsumeVarint(value)
+		switch fd.Kind() {
+		case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
+			size = 4
+		case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
+			size = 8
+		case protoreflect.EnumKind:
+			w.steps += fd.Enum().Values().Len() / 64
+			if symbol := fd.Enum().Values().ByNumber(protoreflect.EnumNumber(number)); symbol != nil {
+				w.bytes += len(symbol.Name())
+			}
+		}
+		if err := w.spend(1, 1); err != nil || size < 0 {
+			return err // if the remaining bytes are malformed, the library rejects them later
+		}
+		value = value[min(size, len(value)):]
+	}
+	return w.spend(1, 0)
+}

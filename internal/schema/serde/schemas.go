@@ -1,0 +1,137 @@
+package serde
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+const (
+	// maxKeptBytes limits the total text of the schemas that a Schemas caches. Parsed schemas can take fifty times as much.
+	maxKeptBytes = 1 << 20
+	entryBytes   = 1 << 10 // overhead counted for each cached schema
+	maxImports   = 200
+)
+
+// ErrNoSchema means that a key or a value does not begin with the id of a schema.
+var ErrNoSchema = errors.New("the data does not begin with the id of a schema")
+
+// Schemas gets schemas from a registry and caches some of them. It also caches that an id is unknown or forbidden, so in a
+// server it should live for only one request.
+type Schemas struct {
+	registry *sr.Client
+	known    map[int]known
+	size     int
+}
+
+type known struct {
+	codec *Codec
+	err   error
+}
+
+// NewSchemas returns a Schemas that reads through the given registry client, and so has that client's rights.
+func NewSchemas(registry *sr.Client) *Schemas {
+	return &Schemas{registry: registry, known: map[int]known{}}
+}
+
+// Decode returns a key or a value as JSON, and the codec of its schema; see [Codec.Decode] and [Schemas.Codec]. It returns
+// ErrNoSchema for data without an id.
+func (s *Schemas) Decode(ctx context.Context, data []byte, maxBytes int) (json.RawMessage, *Codec, error) {
+	id, ok := ID(data)
+	if !ok {
+		return nil, nil, ErrNoSchema
+	}
+	c, err := s.Codec(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := c.Decode(data, maxBytes)
+	return text, c, err
+}
+
+// Codec returns the codec for an id. If the registry refuses, the error wraps a [sr.ResponseError]. It fails when ctx has
+// ended, which bounds a loop over many records.
+func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if k, ok := s.known[id]; ok {
+		return k.codec, k.err
+	}
+	schema, err := s.registry.SchemaByID(ctx, id)
+	l := loading{registry: s.registry, seen: map[string]bool{}}
+	if err == nil {
+		err = l.add(ctx, schema.References)
+	}
+	var k known
+	if k.err = err; err == nil {
+		k.codec, k.err = newCodec(id, schema, l.imports)
+	}
+	if k.err != nil {
+		k = known{err: fmt.Errorf("schema %d: %w", id, k.err)}
+	}
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); err != nil && (!ok || refusal.StatusCode >= http.StatusInternalServerError) {
+		return nil, k.err // the next attempt may succeed
+	}
+	size := entryBytes + len(schema.Schema) + l.size
+	if s.size += size; s.size > maxKeptBytes {
+		clear(s.known)
+		s.size = size
+	}
+	s.known[id] = k
+	return k.codec, k.err
+}
+
+// InContextOf returns a copy of ctx that directs registry requests to the registry context that the subject names, such as
+// .dev for :.dev:orders-value. If the subject names none, ctx is returned unchanged. Each registry context has its own ids
+// and subjects, so one [Schemas] must be used with only one of them.
+func InContextOf(ctx context.Context, subject string) context.Context {
+	rest, ok := strings.CutPrefix(subject, ":.")
+	if !ok {
+		return ctx
+	}
+	label, _, _ := strings.Cut(rest, ":")
+	if label == "" {
+		// Name the default context explicitly. For "." the client would send no context, and one in the registry's URL would
+		// apply.
+		return sr.InContext(ctx, ":.:")
+	}
+	return sr.InContext(ctx, "."+label)
+}
+
+// loading collects the schemas that a schema refers to, directly or indirectly. Each import comes after its own
+// dependencies.
+type loading struct {
+	registry *sr.Client
+	seen     map[string]bool
+	imports  []document.Import
+	size     int
+}
+
+func (l *loading) add(ctx context.Context, references []sr.SchemaReference) error {
+	for _, r := range references {
+		if l.seen[r.Name] {
+			continue
+		}
+		l.seen[r.Name] = true
+		found, err := l.registry.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), r.Subject, r.Version)
+		if err != nil {
+			return err
+		}
+		if l.size += len(found.Schema.Schema); l.size > document.MaxTextBytes || len(l.seen) > maxImports {
+			return errors.New("the schemas that it refers to are too many or too large")
+		}
+		if err := l.add(InContextOf(ctx, r.Subject), found.References); err != nil {
+			return err
+		}
+		l.imports = append(l.imports, document.Import{Name: r.Name, Text: found.Schema.Schema})
+	}
+	return nil
+}

@@ -1,0 +1,201 @@
+package stats
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	maxQuestionBytes = 256 << 10
+	// MaxPartitions is the maximum number of partitions whose lag an Answer reports for a group. The partitions with the
+	// highest lag are chosen.
+	MaxPartitions = 200
+)
+
+// Question selects the parts of an Answer to return. The comment on each field names the Answer fields that it selects.
+// Questions and answers are sent between brokers as JSON.
+type Question struct {
+	Broker   bool     `json:",omitempty"` // Version and Listeners
+	Size     bool     `json:",omitempty"` // Bytes
+	Refusals bool     `json:",omitempty"`
+	Totals   bool     `json:",omitempty"` // Curves of all topics and groups together
+	Topic    string   `json:",omitempty"` // Curves of this topic
+	Group    string   `json:",omitempty"` // Curves and Partitions of this group
+	Rates    []string `json:",omitempty"` // Rates of these topics
+	Census   bool     `json:",omitempty"`
+	Search   *Search  `json:",omitempty"` // Found
+}
+
+// Answer is what one broker has recorded, limited to what the requesting user may see.
+type Answer struct {
+	Version   string
+	Listeners []Listener
+	Bytes     int64 // total size of the broker's replicas; -1 if not requested or not permitted
+	Refusals  []Refusal
+	Census    *Census
+	Found     []string // names of the topics that Question.Search found
+
+	Interval   time.Duration // time between two consecutive samples of a curve
+	Curves     map[Figure]Curve
+	Partitions []PartitionLag   // omits partitions that have had no lag
+	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
+	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
+	// its values were zero.
+	Incomplete bool
+}
+
+// Listener is the state of a listener.
+type Listener struct {
+	Name         string
+	Connections  int
+	Certificates []Certificate
+}
+
+// Certificate is a certificate that a listener presents or trusts.
+type Certificate struct {
+	Role     string // "key" (the listener's own certificate), "chain" or "trusted"
+	Subject  string
+	NotAfter time.Time
+}
+
+// PartitionLag is the lag of a group in one partition.
+type PartitionLag struct {
+	protocol.TopicPartition
+	Curve Curve
+}
+
+var errQuestion = protocol.Errorf(protocol.ErrInvalidRequest, "the query cannot be parsed")
+
+// Answer decodes a JSON-encoded [Question] and returns the JSON-encoded [Answer], limited to what the caller may see.
+func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) {
+	var q Question
+	if len(question) > maxQuestionBytes || json.Unmarshal(question, &q) != nil {
+		return nil, errQuestion
+	}
+	r.Begin()
+	a := &Answer{Bytes: -1, Interval: r.opts.Interval}
+	if who.Sees(acl.Describe, acl.Cluster()) {
+		r.describe(a, &q, who)
+	}
+	if q.Census {
+		a.Census = census(r.opts.Context.Image(), who.Sees)
+	}
+	if q.Search != nil {
+		a.Found = q.Search.find(r.opts.Context.Image(), who.Sees)
+	}
+	r.history.answer(a, &q, who.Sees)
+	return json.Marshal(a)
+}
+
+// describe adds the parts that need Describe on the cluster.
+func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
+	if q.Broker {
+		a.Version, a.Listeners = r.opts.Version, r.opts.Listeners()
+	}
+	if q.Size {
+		a.Bytes = 0
+		for l := range r.opts.Logs.Logs() {
+			a.Bytes += l.Size()
+		}
+	}
+	if !q.Refusals {
+		return
+	}
+	x := r.opts.Context
+	for _, f := range r.refusals.all(time.Now()) {
+		if !who.Sees(acl.Describe, f.Resource) {
+			continue
+		}
+		switch d := x.Access.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
+		case x.ByProof && f.Operation == acl.ClusterAction:
+			f.NoACL = true
+		case !d.Refused():
+			f.Allowed = true
+		case d.Reason == acl.MatchingACL:
+			f.Denial = d.Binding
+		}
+		a.Refusals = append(a.Refusals, f)
+	}
+}
+
+// rights reports whether the requesting user may perform an operation on a resource.
+type rights func(acl.Operation, acl.Resource) bool
+
+func (may rights) show(k key) bool {
+	if k.topic == "" {
+		return may(acl.Describe, acl.Cluster())
+	}
+	return may(acl.Describe, acl.Topic(k.topic)) && (k.figure != Lag || may(acl.Describe, acl.Group(k.group)))
+}
+
+// answer adds the curves and rates that a question asks for.
+func (h *history) answer(a *Answer, q *Question, may rights) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if h.count == 0 {
+		return
+	}
+	a.Rates = map[string]int64{}
+	for _, topic := range q.Rates {
+		k := key{figure: RecordsIn, topic: topic}
+		if s := h.series[k]; s != nil && may.show(k) {
+			a.Rates[topic] = s.values[(h.count-1)%Samples].value()
+		}
+	}
+	var wanted []Figure
+	var matches func(key) bool
+	switch {
+	case q.Totals:
+		wanted, matches = []Figure{BytesIn, BytesOut, RecordsIn, Lag, UnderReplicated}, func(key) bool { return true }
+		if may(acl.Describe, acl.Cluster()) {
+			wanted = append(wanted, DiskUsed)
+		}
+	case q.Topic != "":
+		wanted, matches = []Figure{BytesIn, BytesOut, RecordsIn}, func(k key) bool { return k.topic == q.Topic }
+	case q.Group != "":
+		wanted, matches = []Figure{Lag}, func(k key) bool { return k.group == q.Group }
+		a.Partitions = h.partitionsLocked(q.Group, may)
+	default:
+		a.Incomplete = h.series[key{figure: RecordsIn}] != nil
+		return
+	}
+	a.Curves = map[Figure]Curve{}
+	for _, f := range wanted {
+		a.Curves[f] = h.curveLocked()
+		if rest := (key{figure: f}); f != DiskUsed && h.series[rest] != nil && !(q.Totals && may.show(rest)) {
+			a.Incomplete = true
+		}
+	}
+	for k, s := range h.series {
+		if c := a.Curves[k.figure]; c != nil && matches(k) && may.show(k) {
+			h.sumLocked(c, s)
+		}
+	}
+}
+
+// partitionsLocked returns a group's lag curves for up to MaxPartitions partitions, those with the highest current lag.
+func (h *history) partitionsLocked(group string, may rights) (all []PartitionLag) {
+	var keys []key
+	for k := range h.series {
+		if k.group == group && may.show(k) {
+			keys = append(keys, k)
+		}
+	}
+	newest := func(k key) small { return h.series[k].values[(h.count-1)%Samples] }
+	slices.SortFunc(keys, func(a, b key) int {
+		return cmp.Or(cmp.Compare(newest(b), newest(a)), strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+	for _, k := range keys[:min(len(keys), MaxPartitions)] {
+		c := h.curveLocked()
+		h.sumLocked(c, h.series[k])
+		all = append(all, PartitionLag{protocol.TopicPartition{Topic: k.topic, Partition: k.partition}, c})
+	}
+	return all
+}

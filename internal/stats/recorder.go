@@ -1,0 +1,147 @@
+package stats
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// maxNameBytes limits the names of groups, resources and principals. Data about longer names is not recorded individually.
+const maxNameBytes = 512
+
+// Options of a Recorder. All are required.
+type Options struct {
+	Context  *request.Context
+	Version  string        // the version of this program
+	Interval time.Duration // time between two samples
+	Logs     *log.Manager
+	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
+	// if it is not known.
+	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
+	// Listeners returns the state of the broker's listeners.
+	Listeners func() []Listener
+}
+
+// Recorder records one broker's metric history and its authorization failures (refusals).
+type Recorder struct {
+	opts     Options
+	history  *history
+	refusals refusals
+
+	wanted chan struct{} // closed by Begin
+	begin  sync.Once
+	stop   context.CancelFunc
+	done   sync.WaitGroup
+}
+
+// New returns a recorder. It records refusals immediately, but takes samples only after both Start and Begin have been
+// called.
+func New(o Options) *Recorder {
+	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
+}
+
+// Begin turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first call
+// of Answer does, so a cluster without a console does no sampling.
+func (r *Recorder) Begin() { r.begin.Do(func() { close(r.wanted) }) }
+
+// Start starts the goroutine that takes samples. The broker must already be serving requests.
+func (r *Recorder) Start(ctx context.Context) {
+	ctx, r.stop = context.WithCancel(ctx)
+	r.done.Go(func() {
+		select {
+		case <-r.wanted:
+		case <-ctx.Done():
+			return
+		}
+		if err := r.run(ctx); err != nil {
+			r.opts.Context.Logger.Error("the console has stopped recording its history", "err", err)
+		}
+	})
+}
+
+// Close stops the sampling and waits for a sample in progress. It must not be called concurrently with Start.
+func (r *Recorder) Close() {
+	r.stop()
+	r.done.Wait()
+}
+
+func (r *Recorder) run(ctx context.Context) (err error) {
+	defer fault.Recover(&err)
+	tick := time.NewTicker(r.opts.Interval)
+	defer tick.Stop()
+	before, since := r.traffic(), time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		counted, now := r.traffic(), time.Now()
+		r.history.add(r.appendState(rates(before, counted, now.Sub(since))))
+		before, since = counted, now
+	}
+}
+
+// counters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.
+type counters [RecordsIn + 1]int64
+
+// traffic returns the counters of the topics that have had traffic.
+func (r *Recorder) traffic() map[string]counters {
+	all := map[string]counters{}
+	for p := range r.opts.Context.Replicas.All() {
+		t := p.Traffic // shared by all replicas of the topic
+		if c := (counters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (counters{}) {
+			all[p.Topic] = c
+		}
+	}
+	return all
+}
+
+// rates returns the growth per minute of each counter between two snapshots of the counters.
+func rates(before, now map[string]counters, passed time.Duration) (sample []reading) {
+	for topic, c := range now {
+		for f, n := range c {
+			if old := before[topic][f]; n >= old { // otherwise the counter has been reset
+				n -= old
+			}
+			if n > 0 {
+				perMinute := float64(n) / max(passed, time.Millisecond).Minutes()
+				sample = append(sample, reading{key{figure: Figure(f), topic: topic}, max(1, int64(perMinute+0.5))})
+			}
+		}
+	}
+	return sample
+}
+
+// appendState appends the readings that are not rates: under-replicated partitions, lag and disk usage.
+func (r *Recorder) appendState(sample []reading) []reading {
+	image := r.opts.Context.Image()
+	for t := range image.Topics() {
+		behind := int64(0)
+		for _, p := range t.Partitions {
+			if inTrouble(image, p) {
+				behind++
+			}
+		}
+		if behind > 0 {
+			sample = append(sample, reading{key{figure: UnderReplicated, topic: t.Name}, behind})
+		}
+	}
+	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
+		if lag != 0 {
+			sample = append(sample, reading{key{Lag, tp.Partition, group, tp.Topic}, lag})
+		}
+	})
+	fullest := int64(0)
+	for _, d := range r.opts.Logs.Dirs() {
+		if d.Total > 0 {
+			fullest = max(fullest, (d.Total-d.Usable)*100/d.Total)
+		}
+	}
+	return append(sample, reading{key{figure: DiskUsed}, fullest})
+}

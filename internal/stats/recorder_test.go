@@ -1,0 +1,131 @@
+package stats
+
+import (
+	"fmt"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+)
+
+func everything(acl.Operation, acl.Resource) bool { return true }
+
+func ask(h *history, q Question, may rights) *Answer {
+	a := new(Answer)
+	h.answer(a, &q, may)
+	return a
+}
+
+func lag(group, topic string, partition int, value int64) reading {
+	return reading{key{Lag, int32(partition), group, topic}, value}
+}
+
+func TestSmallNumbersAreClose(t *testing.T) {
+	for n := int64(0); n < 1<<42; n += 1 + n/97 {
+		if got := smallOf(n).value(); got > n || n-got > n/1000 || n < 2048 && got != n || smallOf(n+1) < smallOf(n) {
+			t.Fatalf("%d is kept as %d", n, got)
+		}
+	}
+	if smallOf(1<<62) != 1<<16-1 {
+		t.Error("a huge number is not the largest")
+	}
+}
+
+func TestHistoryIsARing(t *testing.T) {
+	h := newHistory()
+	h.add([]reading{lag("g", "t", 0, 5)})
+	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not answer
+	h.add(nil)
+	if got := ask(h, Question{Group: "g"}, everything); !slices.Equal(got.Curves[Lag], Curve{0, 5, 5}) || len(got.Partitions) != 1 {
+		t.Errorf("%+v", got)
+	}
+	for n := range int64(Samples) {
+		h.add([]reading{lag("other", "t", 0, n+1)})
+	}
+	if c := ask(h, Question{Totals: true}, everything).Curves[Lag]; len(c) != Samples || c[0] != Samples || c[Samples-1] != 1 {
+		t.Errorf("%v", c)
+	}
+	if len(h.series) != 1 || h.lags.Taken() != 1 {
+		t.Errorf("a series of zeros is kept: %d series, %d places", len(h.series), h.lags.Taken())
+	}
+}
+
+func TestAnswersLeaveOutWhatIsHidden(t *testing.T) {
+	h := newHistory()
+	h.add([]reading{lag("open", "open", 0, 1), lag("open", "hidden", 0, 10), lag("hidden", "open", 0, 100), lag(strings.Repeat("x", 600), "open", 0, 1000),
+		{key{figure: RecordsIn, topic: "open"}, 2}, {key{figure: RecordsIn, topic: "hidden"}, 20}, {key{figure: DiskUsed}, 50}})
+	open := func(_ acl.Operation, r acl.Resource) bool { return r.Name == "open" }
+	if c := ask(h, Question{Totals: true}, open).Curves; c[Lag][0] != 1 || c[RecordsIn][0] != 2 || c[DiskUsed] != nil {
+		t.Errorf("the totals are %v", c)
+	}
+	if c := ask(h, Question{Totals: true}, everything).Curves; c[Lag][0] != 1111 || c[RecordsIn][0] != 22 || c[DiskUsed][0] != 50 {
+		t.Errorf("the totals with all rights are %v", c)
+	}
+	if a := ask(h, Question{Group: "open"}, open); a.Curves[Lag][0] != 1 || len(a.Partitions) != 1 || !a.Incomplete {
+		t.Errorf("a group: %+v", a)
+	}
+	if a := ask(h, Question{Group: "hidden"}, open); a.Curves[Lag][0] != 0 || a.Partitions != nil {
+		t.Errorf("a hidden group: %+v", a)
+	}
+	if a := ask(h, Question{Topic: "hidden", Rates: []string{"hidden", "open"}}, open); a.Curves[RecordsIn][0] != 0 || len(a.Rates) != 1 {
+		t.Errorf("a hidden topic: %+v", a)
+	}
+}
+
+func action(user, topic string) acl.Action {
+	return acl.Action{Principal: auth.User(user), Host: netip.MustParseAddr("10.0.0.1"), Operation: acl.Read, Resource: acl.Topic(topic)}
+}
+
+func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
+	var table refusals
+	now := time.Unix(1_800_000_000, 0)
+	table.add(action("bob", "orders"), false, now)
+	table.add(action("bob", "orders"), false, now)
+	for n := range 10_000 {
+		table.add(action("flood", fmt.Sprint(n)), false, now.Add(time.Minute))
+	}
+	table.add(action("carl", "orders"), false, now.Add(time.Minute))
+	has := func(at time.Duration, user, topic string, count int64) bool {
+		return slices.ContainsFunc(table.all(now.Add(at)), func(f Refusal) bool { return f.Principal.Name == user && f.Resource.Name == topic && f.Count == count })
+	}
+	if !has(time.Hour, "bob", "orders", 2) || !has(time.Hour, "carl", "orders", 1) || !has(time.Hour, "flood", "9999", 1) {
+		t.Error("a refusal is missing")
+	}
+	if has(time.Hour+time.Second, "bob", "orders", 2) || len(table.all(now.Add(2*time.Hour))) > 0 || len(table.byClient) > 0 || table.places.Taken() > 0 {
+		t.Error("old refusals are kept")
+	}
+}
+
+func TestMemoryIsBounded(t *testing.T) {
+	var sample []reading
+	for n := range 20_000 {
+		name := fmt.Sprint(n)
+		sample = append(sample, lag(name, name, 0, 1), reading{key{figure: BytesIn, topic: name}, 1})
+	}
+	heap := func() int64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	r := New(Options{})
+	r.history.add(sample)
+	for n := range 2000 {
+		r.Refused(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
+	}
+	grown := heap() - before
+	t.Logf("%d series and %d refusals take %d KiB", len(r.history.series), len(r.refusals.byKey), grown>>10)
+	if grown > MaxBytes {
+		t.Errorf("that is more than %d KiB", MaxBytes>>10)
+	}
+	if c := ask(r.history, Question{Totals: true}, everything).Curves; c[Lag][0] < 19_980 {
+		t.Errorf("the total lacks the series without a place: %v", c)
+	}
+	runtime.KeepAlive(sample)
+}

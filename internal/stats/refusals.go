@@ -1,0 +1,132 @@
+package stats
+
+import (
+	"container/list"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+)
+
+const (
+	// refusalLifetime is how long a refusal is kept after it last happened.
+	refusalLifetime = time.Hour
+	// maxRefusals is the number of distinct refusals kept for a client when it is the only one. The limit for all clients
+	// together is twice as high.
+	maxRefusals = 256
+)
+
+// Refusal is an action that a client has been denied, once or repeatedly.
+type Refusal struct {
+	Principal auth.Principal
+	Host      netip.Addr
+	Operation acl.Operation
+	Resource  acl.Resource
+	API       string // API of the most recent denied request
+	Count     int64
+	Last      time.Time
+	DryRun    bool // the most recent denial was only reported, not enforced
+
+	// The fields below are set only in an Answer. They reflect the current ACLs.
+	Allowed bool         // the action is allowed now
+	Denial  *acl.Binding // the ACL that denies it, if there is one
+	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
+}
+
+// refused is the key under which repeated refusals are merged.
+type refused struct {
+	principal auth.Principal
+	host      netip.Addr
+	operation acl.Operation
+	resource  acl.Resource
+}
+
+// client is a principal on a network. The limited space for refusals is divided among clients.
+type client struct {
+	principal auth.Principal
+	network   netip.Addr
+}
+
+// refusals holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
+// own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
+type refusals struct {
+	mu       sync.Mutex
+	byKey    map[refused]*list.Element
+	byClient map[client]*list.List // each list holds *Refusal, oldest first, and is never empty
+	places   limit.Places[client]
+	swept    time.Time
+}
+
+// Refused records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
+// reference to the resource's name.
+func (r *Recorder) Refused(a acl.Action, d acl.Decision) { r.refusals.add(a, d.DryRun, time.Now()) }
+
+func (t *refusals) add(a acl.Action, dryRun bool, now time.Time) {
+	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byKey == nil {
+		t.byKey, t.byClient, t.places.Most = map[refused]*list.Element{}, map[client]*list.List{}, maxRefusals
+	}
+	if now.Sub(t.swept) > time.Minute {
+		t.sweepLocked(now)
+	}
+	who := client{a.Principal, auth.NetworkOf(a.Host)}
+	e := t.byKey[refused{a.Principal, a.Host, a.Operation, a.Resource}]
+	if e == nil {
+		if own := t.byClient[who]; !t.places.HasRoom(who, 1) {
+			if own == nil {
+				return
+			}
+			t.removeLocked(who, own.Front())
+		}
+		t.places.Add(who, 1)
+		if t.byClient[who] == nil {
+			t.byClient[who] = list.New()
+		}
+		a.Resource.Name = strings.Clone(a.Resource.Name)
+		e = t.byClient[who].PushBack(&Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
+		t.byKey[refused{a.Principal, a.Host, a.Operation, a.Resource}] = e
+	}
+	t.byClient[who].MoveToBack(e)
+	f := e.Value.(*Refusal)
+	f.API, f.Count, f.Last, f.DryRun = a.API, f.Count+1, now, dryRun
+}
+
+func (t *refusals) removeLocked(who client, e *list.Element) {
+	own := t.byClient[who]
+	f := own.Remove(e).(*Refusal)
+	delete(t.byKey, refused{f.Principal, f.Host, f.Operation, f.Resource})
+	t.places.Add(who, -1)
+	if own.Len() == 0 {
+		delete(t.byClient, who)
+	}
+}
+
+// sweepLocked removes the refusals that are too old.
+func (t *refusals) sweepLocked(now time.Time) {
+	t.swept = now
+	for who, own := range t.byClient {
+		for e := own.Front(); e != nil && now.Sub(e.Value.(*Refusal).Last) > refusalLifetime; e = own.Front() {
+			t.removeLocked(who, e)
+		}
+	}
+}
+
+// all returns copies of the refusals, in no order.
+func (t *refusals) all(now time.Time) (found []Refusal) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweepLocked(now)
+	for _, e := range t.byKey {
+		found = append(found, *e.Value.(*Refusal))
+	}
+	return found
+}

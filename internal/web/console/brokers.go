@@ -1,0 +1,156 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/stats"
+)
+
+const (
+	// The overview warns of a certificate that expires within expiresSoon, and marks the warning as severe within
+	// expiresNow.
+	expiresSoon = 30 * 24 * time.Hour
+	expiresNow  = 7 * 24 * time.Hour
+
+	certificatesOnPage = 50 // a trust store may have hundreds
+)
+
+// brokersPage lists the brokers with their disks, listeners and certificates.
+type brokersPage struct {
+	Cluster      *clusterInfo
+	Rows         []brokerRow
+	Disks        []disk
+	Certificates []certificate // sorted by expiry, earliest first
+	More         int           // certificates that are not shown
+	Quorum       *quorum
+	Hidden       []failure
+}
+
+type brokerRow struct {
+	brokerInfo
+	stats.Load        // counts only the topics that the user may see
+	Bytes      int64  // total size of the broker's replicas; -1 if unknown
+	Version    string // the broker's program version; empty if unknown
+	Listeners  []stats.Listener
+}
+
+// quorum describes the metadata quorum: its leader and its voters.
+type quorum struct {
+	Leader int32
+	Voters []voter
+}
+
+type voter struct {
+	ID   int32
+	Lag  int64 // number of metadata records by which it trails the most advanced voter
+	Lead bool
+}
+
+func (v *visit) brokers() error {
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	own, err := v.askOwn(stats.Question{Census: true})
+	if err != nil {
+		return err
+	}
+	p := &brokersPage{Cluster: info}
+	answers := v.recorded(info, stats.Question{Broker: true, Size: true})
+	for _, b := range info.Brokers {
+		row := brokerRow{brokerInfo: b, Bytes: -1}
+		if load := own.Census.Brokers[b.ID]; load != nil {
+			row.Load = *load
+		}
+		if a := answers[b.ID]; a != nil {
+			row.Bytes, row.Version, row.Listeners = a.Bytes, a.Version, a.Listeners
+		}
+		p.Rows = append(p.Rows, row)
+	}
+	if p.Disks, err = v.disks(info); err != nil {
+		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	}
+	p.Certificates = answers.certificates(time.Now())
+	p.More = max(0, len(p.Certificates)-certificatesOnPage)
+	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
+	p.Quorum = v.quorum()
+	return v.show("brokers", "Brokers", "brokers", p)
+}
+
+// certificate is a certificate that a broker's listener presents or trusts.
+type certificate struct {
+	stats.Certificate
+	Broker   int32
+	Listener string
+	Left     time.Duration // negative: it has expired
+}
+
+// Soon reports whether it is time to renew the certificate.
+func (c certificate) Soon() bool { return c.Left < expiresSoon }
+
+// When says when the certificate expires.
+func (c certificate) When() string {
+	switch {
+	case c.Left < 0:
+		return "has expired"
+	case c.Left < 24*time.Hour:
+		return "expires within a day"
+	}
+	return "expires in " + plural(int(c.Left/(24*time.Hour)), "day")
+}
+
+// certificates returns the certificates of all brokers, sorted by expiry, earliest first.
+func (all answers) certificates(now time.Time) (found []certificate) {
+	for id, a := range all {
+		for _, l := range a.Listeners {
+			for _, c := range l.Certificates {
+				found = append(found, certificate{c, id, l.Name, c.NotAfter.Sub(now)})
+			}
+		}
+	}
+	slices.SortStableFunc(found, func(a, b certificate) int {
+		return cmp.Or(cmp.Compare(a.Left, b.Left), cmp.Compare(a.Broker, b.Broker))
+	})
+	return found
+}
+
+// certificateTroubles returns a warning for the overview page if a certificate that a listener presents expires soon. It
+// reports only the first such certificate. Certificates in trust stores appear only on the brokers page, because trust
+// stores often hold authorities that no client uses any more.
+func certificateTroubles(all []certificate) []trouble {
+	for _, c := range all {
+		if c.Soon() && c.Role != "trusted" {
+			return []trouble{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
+				"Replace the certificate file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
+		}
+	}
+	return nil
+}
+
+// quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.
+func (v *visit) quorum() *quorum {
+	req := latest(kmsg.NewPtrDescribeQuorumRequest())
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = "__cluster_metadata"
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
+	req.Topics = append(req.Topics, topic)
+	resp, err := ask[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
+	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return nil
+	}
+	p := &resp.Topics[0].Partitions[0]
+	q := &quorum{Leader: p.LeaderID}
+	end := int64(0)
+	for _, r := range p.CurrentVoters {
+		end = max(end, r.LogEndOffset)
+	}
+	for _, r := range p.CurrentVoters {
+		q.Voters = append(q.Voters, voter{r.ReplicaID, end - r.LogEndOffset, r.ReplicaID == p.LeaderID})
+	}
+	return q
+}

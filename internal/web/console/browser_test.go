@@ -1,0 +1,210 @@
+package console_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+)
+
+// Two people use the console in a real browser. The browser reports scripts that fail and content that the policy
+// refuses, which fails the test. With -pictures it saves what docs/console.md shows.
+func TestBrowser(t *testing.T) {
+	browser := startBrowser(t)
+	issuer := startProvider(t, httptest.NewServer)
+	b := brokertest.Start(t, secured(append(issuer.settings(t), "num.partitions=3", "barnabas.console.history.interval.ms=1000")...)...)
+	c := data(t, b)
+
+	alice := browser.open(address(b))
+	alice.picture("login")
+	alice.fill("/login", map[string]string{"user": "alice", "password": "wrong"})
+	alice.send("/login")
+	alice.wants("The name or the password is wrong")
+	alice.fill("/login", map[string]string{"user": "alice", "password": "secret"})
+	alice.send("/login")
+	alice.wants("Partitions", "User:alice") // whether something is wrong depends on the machine's disk too
+
+	alice.visit("/new-topic")
+	alice.fill("/new-topic", map[string]string{"name": "returns", "partitions": "2", "settings": "retention.ms=86400000"})
+	alice.waitFor("document.querySelector('.command').innerText.includes('topic create returns -p 2 -c retention.ms=86400000')")
+	alice.picture("new-topic")
+	alice.send("/new-topic")
+	alice.wants("returns", "retention.ms", "86400000")
+
+	alice.visit("/topics/returns/write")
+	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop"})
+	alice.send("/topics/returns/write")
+	alice.wants("Written: partition")
+	alice.visit("/topics/returns/records?find=small")
+	alice.wants("order-7", `{"reason": "too small"}`)
+	alice.leave("document.querySelector('td a').click()")
+	alice.wants("source", "shop", "too small")
+
+	alice.visit("/topics/returns/records?key=order-7")
+	alice.leave(`document.querySelector('a[href*="from=live"]').click()`)
+	produce(t, c, &kgo.Record{Topic: "returns", Key: []byte("order-7"), Value: []byte("refunded")})
+	alice.waitFor("document.body.innerText.includes('refunded')")
+
+	alice.visit("/topics/returns")
+	alice.leave(`document.querySelector('a[href$="returns/settings"]').click()`)
+	alice.fill("/topics/returns/settings", map[string]string{"set": "cleanup.policy=compact"})
+	alice.waitFor("document.querySelector('.command').innerText.includes('topic alter returns -c cleanup.policy=compact')")
+	alice.picture("settings")
+	alice.send("/topics/returns/settings")
+	alice.wants("cleanup.policy", "compact")
+
+	// The page of a group shows by itself how the lag grows and falls.
+	alice.visit("/group?id=billing")
+	lagBecomes := func(n int) {
+		t.Helper()
+		alice.waitFor(fmt.Sprintf("document.querySelector('.facts dd').innerText == '%d' && document.querySelector('figcaption strong')?.innerText == '%[1]d'", n))
+	}
+	lagBecomes(140)
+	for n := range 300 {
+		produce(t, c, order(200+n))
+	}
+	lagBecomes(440)
+	commit(t, c, "billing", 120)
+	lagBecomes(140)
+	alice.wants("at most 440")
+	if curves := alice.run("document.querySelectorAll('.spark .line').length"); curves != "3" {
+		t.Errorf("%s of 3 partitions have a curve", curves)
+	}
+	alice.picture("group")
+	alice.visit("/")
+	alice.wants("Written", "Lag", "Under-replicated partitions", "Fullest disk")
+	alice.size(1180, 470, false) // without the test's data directory
+	alice.picture("overview")
+	alice.size(1180, 720, false)
+
+	// The keyboard reaches the link to the content first, and / the search.
+	alice.visit("/topics")
+	alice.press("Tab", 9)
+	alice.waitFor("document.activeElement.className == 'skip'")
+	alice.press("/", 191)
+	alice.waitFor("document.activeElement.name == 'find'")
+	alice.visit("/topics")
+	alice.picture("topics")
+	alice.visit("/topics/orders")
+	alice.picture("topic")
+	alice.visit("/topics/orders/records?limit=15")
+	alice.picture("records")
+	const background = "getComputedStyle(document.body).backgroundColor"
+	alice.dark(true)
+	dark := alice.run(background)
+	alice.picture("records-dark")
+	if alice.dark(false); alice.run(background) == dark {
+		t.Errorf("the page is %s in dark and in light", dark)
+	}
+	alice.visit("/groups")
+	alice.wants("billing")
+	alice.picture("groups")
+	alice.visit("/group?id=billing")
+	alice.fill("/group/reset", map[string]string{"to": "latest"})
+	alice.send("/group/reset")
+	alice.wants("Offsets that will change")
+	alice.picture("reset")
+	alice.send("/group/reset")
+	alice.wants("changed")
+	if lag := alice.run("document.querySelector('.facts dd').innerText"); lag != "0" {
+		t.Errorf("the lag is %s after the reset", lag)
+	}
+	alice.visit("/brokers")
+	alice.picture("brokers")
+
+	// carol logs in at the provider. She lacks a right, and alice grants it from the list of refusals.
+	carol := browser.open(address(b))
+	carol.leave("document.querySelector('.login .button').click()")
+	carol.wants("User:carol")
+	pages := []string{"/", "/topics", "/groups", "/security", "/security/refusals", "/security/explain?principal=User:erik&name=x", "/security/new-user",
+		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", b.Broker().NodeID)}
+	for _, path := range pages {
+		carol.visit(path)
+		if text := carol.text(); contains(text, "orders", "billing", "User:alice", "SASL_PLAINTEXT", "Fullest disk") {
+			t.Errorf("%s shows carol what she may not see:\n%s", path, text)
+		}
+	}
+	for _, operation := range []string{"Describe", "Read"} {
+		carol.visit("/topics/orders/records")
+		carol.wants("You lack the right " + operation)
+		carol.picture("refusal")
+		alice.visit("/security/refusals")
+		alice.wants("barnabas acl create --allow-principal User:carol --operation " + operation + " --topic orders")
+		alice.picture("refusals")
+		alice.visit("/security/explain?principal=User:carol&name=orders&operation=" + operation)
+		alice.wants("User:carol may not " + operation)
+		alice.picture("explain")
+		alice.visit("/security/refusals?find=orders")
+		alice.leave("document.querySelector('.remedy a').click()")
+		alice.picture("allow")
+		alice.send("/security/allow")
+		alice.wants("User:carol")
+	}
+	alice.picture("security")
+	carol.visit("/topics/orders/records")
+	carol.wants("order-")
+
+	// Pages of each kind fit a phone, and each of their fields has a label.
+	alice.size(390, 760, true)
+	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing"} {
+		alice.visit(path)
+		if wide := alice.run("document.documentElement.scrollWidth"); wide != "390" {
+			t.Errorf("%s is %s pixels wide on a phone with 390", path, wide)
+		}
+		if bare := alice.run("[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].filter(f => !f.labels.length && !f.ariaLabel).length"); bare != "0" {
+			t.Errorf("%s has %s fields without a label", path, bare)
+		}
+		alice.picture(fmt.Sprint("phone-", n))
+	}
+}
+
+// data fills a broker with what a shop may have, and returns a client of alice.
+func data(t *testing.T, b *brokertest.Broker) *kgo.Client {
+	t.Helper()
+	c := asAlice(t, b, kgo.ProducerLinger(0))
+	admin := kadm.NewClient(c)
+	for _, name := range []string{"customers", "orders", "payments", "shipments"} {
+		if _, err := admin.CreateTopic(t.Context(), 3, 1, map[string]*string{"retention.ms": kadm.StringPtr("604800000")}, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for n := range 200 {
+		produce(t, c, order(n))
+	}
+	commit(t, c, "billing", 20)
+	commit(t, c, "search", 50)
+	return c
+}
+
+func order(n int) *kgo.Record {
+	random, items, id := rand.New(rand.NewPCG(1, uint64(n))), []string{"green tea", "teapot", "cups", "honey"}, fmt.Sprintf("order-%d", 1000+n)
+	return &kgo.Record{Topic: "orders", Key: []byte(id), Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("shop")}},
+		Value: fmt.Appendf(nil, `{"id":"%s","item":"%s","count":%d,"price":%d.%02d}`, id, items[random.IntN(len(items))], 1+random.IntN(5), 3+random.IntN(40), random.IntN(100))}
+}
+
+// commit commits the same offset in all partitions of the orders.
+func commit(t *testing.T, c *kgo.Client, group string, at int64) {
+	t.Helper()
+	offsets := kadm.Offsets{}
+	for p := range int32(3) {
+		offsets.AddOffset("orders", p, at, -1)
+	}
+	if err := kadm.NewClient(c).CommitAllOffsets(t.Context(), group, offsets); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func contains(text string, any ...string) bool {
+	for _, s := range any {
+		if strings.Contains(text, s) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,152 @@
+package console_test
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/cli"
+)
+
+// withSCRAM are more options for secured.
+var withSCRAM = []string{"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+	"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+	"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;"}
+
+func asAlice(t *testing.T, b *brokertest.Broker, more ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	return client(t, b, append(more, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()), kgo.AllowAutoTopicCreation())...)
+}
+
+// run runs command lines without quotes as alice, and returns what they print.
+func run(t *testing.T, b *brokertest.Broker, commands string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "alice.properties")
+	if err := os.WriteFile(file, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
+		`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="alice" password="secret";`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	for command := range strings.SplitSeq(commands, " && ") {
+		args := slices.Insert(strings.Fields(command)[1:], 2, "--bootstrap-server", b.Address(), "--command-config", file)
+		if args[0] == "user" && (args[1] == "create" || args[1] == "password") {
+			args = append(args, "--password-stdin")
+		}
+		if code := cli.Run(args, cli.Streams{Stdin: strings.NewReader("fourth\n"), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}); code != 0 {
+			t.Fatalf("%s ends with %d: %s", command, code, &out)
+		}
+	}
+	return out.String()
+}
+
+// until loads a page until it has the texts.
+func (p *person) until(path string, texts ...string) {
+	p.t.Helper()
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		p.get(path)
+		if page := html.UnescapeString(p.page); !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(page, s) }) {
+			return
+		}
+	}
+	p.wants(path, 200, texts...)
+}
+
+// link returns the address of the first link that begins with a text.
+func (p *person) link(start string) string {
+	p.t.Helper()
+	m := regexp.MustCompile(`href="(` + regexp.QuoteMeta(start) + `[^"]*)"`).FindStringSubmatch(p.page)
+	if m == nil {
+		p.t.Fatalf("no link to %s:\n%s", start, p.page)
+	}
+	return html.UnescapeString(m[1])
+}
+
+// Two brokers begin the same. One gets each form, the other one the command line that the form shows. A user without rights
+// is refused.
+func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
+	byForm, byCommand := brokertest.Start(t, secured(withSCRAM...)...), brokertest.Start(t, secured(withSCRAM...)...)
+	for _, b := range []*brokertest.Broker{byForm, byCommand} {
+		run(t, b, "barnabas topic create t -p 1 -c retention.ms=5000 && barnabas user create erik -m SCRAM-SHA-256 -m SCRAM-SHA-512 && "+
+			"barnabas acl create --allow-principal User:bob --operation Describe --topic t --group=-g && "+
+			"barnabas acl create --allow-principal User:erik --operation Read --operation Write --topic t")
+		offsets := kadm.Offsets{}
+		offsets.AddOffset("t", 0, 0, -1)
+		if err := kadm.NewClient(asAlice(t, b)).CommitAllOffsets(t.Context(), "-g", offsets); err != nil {
+			t.Fatal(err)
+		}
+	}
+	alice, bob := logIn(t, byForm, "alice", "secret"), logIn(t, byForm, "bob", "other")
+	alice.get("/security?find=Write")
+	deleteACL, id := alice.link("/security/delete-acl"), fmt.Sprint(byForm.Broker().NodeID)
+	for _, tt := range []struct {
+		path   string
+		fields []string
+		shows  string // a command that shows the change
+	}{
+		{"/topics/t/settings", []string{"set", "max.message.bytes=100000\r\nsegment.ms=600000", "reset", "retention.ms"}, "config describe topic t"},
+		{"/topics/t/partitions", []string{"partitions", "3"}, "topic offsets t"},
+		{"/brokers/" + id + "/settings", []string{"set", "log.cleaner.backoff.ms=20000"}, "config describe broker " + id + " -k log.cleaner.backoff.ms"},
+		{"/brokers/all/settings", []string{"set", "log.retention.ms=90000000\nmessage.max.bytes=200000"}, "config describe cluster"},
+		{"/brokers/all/settings", []string{"set", "log.retention.ms=80000000", "reset", "message.max.bytes"}, "config describe cluster"},
+		{"/security/new-user", []string{"name", "dora", "password", "fourth", "mechanism", "SCRAM-SHA-256"}, "user list"},
+		{"/security/delete-user?name=erik", nil, "user list"},
+		{deleteACL, nil, "acl list"},
+		{"/group/delete?id=-g", nil, "group list"},
+		{"/topics/t/delete", []string{"confirm", "t"}, "topic list"},
+	} {
+		state := func(b *brokertest.Broker) string { return run(t, b, "barnabas "+tt.shows) }
+		before := state(byForm)
+		alice.get(tt.path + map[bool]string{true: "&", false: "?"}[strings.Contains(tt.path, "?")] + "confirm=t&partitions=9")
+		alice.wants(tt.path, 200, `class="command"`)
+		alice.post(tt.path, append(tt.fields, "do", "command")...)
+		command := alice.page
+		bob.post(tt.path, tt.fields...)
+		bob.wants(tt.path+" without a right", 200, "You lack the right")
+		if strings.Contains(command, "fourth") || state(byForm) != before {
+			t.Fatalf("%s: the command has the password, or a look at the form has changed something: %s", tt.path, command)
+		}
+		alice.post(tt.path, tt.fields...)
+		alice.wants(tt.path, 200)
+		alice.lacks(tt.path, `role="alert"`)
+		run(t, byCommand, command)
+		for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+			got, want := state(byForm), state(byCommand)
+			if got == want && got != before {
+				break
+			}
+			if time.Now().After(end) {
+				t.Fatalf("%s has made\n%s\nof\n%s\n%s has made\n%s", tt.path, got, before, command, want)
+			}
+		}
+	}
+
+	logIn(t, byForm, "dora", "fourth")
+	alice.post("/security/new-user", "name", "dora", "password", "fifth")
+	alice.wants("the same user again", 200, "There is a user dora already")
+	alice.lacks("a form that has failed", "fifth")
+	alice.post("/security/password?name=dora", "do", "command")
+	run(t, byCommand, alice.page)
+	alice.post("/security/password?name=dora", "password", "fifth")
+	logIn(t, byForm, "dora", "fifth")
+	alice.post(deleteACL)
+	alice.wants("the same ACL again", 200, "There is no such ACL")
+	for _, any := range [][2]string{{"operation=Write", "operation=Any"}, {"pattern=LITERAL", "pattern=MATCH"}, {"type=Topic", "type=Any"}, {"permission=Allow", "permission=Any"}} {
+		alice.post(strings.Replace(deleteACL, any[0], any[1], 1))
+		alice.wants(any[1], 400, "does not specify an ACL")
+	}
+	alice.post("/new-topic", "name", "t")
+	alice.post("/topics/t/delete", "confirm", "other")
+	alice.wants("another name", 200, "This is not the name of the topic")
+}

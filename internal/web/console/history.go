@@ -1,0 +1,191 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/stats"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// answers maps a broker id to the answer of that broker's [stats.Recorder]. An answer can contain curves: lists of
+// samples of one metric, newest first.
+type answers map[int32]*stats.Answer
+
+// recorded queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
+// of the result, because a page is still useful without them.
+func (c *cluster) recorded(info *clusterInfo, q stats.Question) answers {
+	all := answers{}
+	askEach(c, toLive(info, envelopeOf(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
+		if a, err := answerOf(resp); err == nil && a.Interval > 0 {
+			all[id] = a
+		}
+		return nil
+	})
+	return all
+}
+
+// askOwn asks the recorder of the broker that serves the page.
+func (c *cluster) askOwn(q stats.Question) (*stats.Answer, error) {
+	resp, err := ask[*kmsg.EnvelopeResponse](c, anyBroker, envelopeOf(q))
+	if err != nil {
+		return nil, err
+	}
+	return answerOf(resp)
+}
+
+func envelopeOf(q stats.Question) *kmsg.EnvelopeRequest {
+	req := kmsg.NewPtrEnvelopeRequest()
+	req.RequestData, _ = json.Marshal(q) // a Question has only plain fields
+	return req
+}
+
+func answerOf(resp *kmsg.EnvelopeResponse) (*stats.Answer, error) {
+	if resp.ErrorCode != 0 {
+		return nil, protocol.ErrorCode(resp.ErrorCode)
+	}
+	a := new(stats.Answer)
+	return a, json.Unmarshal(resp.ResponseData, a)
+}
+
+func (all answers) incomplete() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *stats.Answer) bool { return a.Incomplete })
+}
+
+// interval returns the longest sampling interval among the brokers that answered.
+func (all answers) interval() (longest time.Duration) {
+	for _, a := range all {
+		longest = max(longest, a.Interval)
+	}
+	return longest
+}
+
+// merge adds one broker's curve c to the cluster-wide curve (the argument into) and returns the result. Both list their
+// samples newest first, so samples are matched by how long ago they were taken. The argument step is the sampling interval
+// of the result, and the argument own is that of c.
+func merge(into, c stats.Curve, f stats.Figure, step, own time.Duration) stats.Curve {
+	for age := 0; age < stats.Samples; age++ {
+		at := int(time.Duration(age) * step / own)
+		if at >= len(c) {
+			break
+		}
+		if age == len(into) {
+			into = append(into, 0)
+		}
+		// Two metrics are not summed. Every broker reports the same cluster-wide number of under-replicated partitions, and
+		// the disk chart shows the fullest disk.
+		if f == stats.UnderReplicated || f == stats.DiskUsed {
+			into[age] = max(into[age], c[at])
+		} else {
+			into[age] += c[at]
+		}
+	}
+	return into
+}
+
+// figures lists the metrics that have charts, with their titles and value formatters, in the order shown on a page.
+var figures = []struct {
+	figure stats.Figure
+	title  string
+	text   func(int64) string
+}{
+	{stats.BytesIn, "Written", func(n int64) string { return sizeText((n+30)/60) + "/s" }},
+	{stats.BytesOut, "Read", func(n int64) string { return sizeText((n+30)/60) + "/s" }},
+	{stats.RecordsIn, "Records written", rateText},
+	{stats.Lag, "Lag", countText},
+	{stats.UnderReplicated, "Under-replicated partitions", countText},
+	{stats.DiskUsed, "Fullest disk", func(n int64) string { return countText(n) + "%" }},
+}
+
+func countText(n int64) string { return numberText(n) }
+
+// rateText formats a per-minute rate as a per-second rate. A negative number means unknown.
+func rateText(perMinute int64) string {
+	switch {
+	case perMinute < 0:
+		return "–"
+	case perMinute > 0 && perMinute < 600:
+		return strconv.FormatFloat(float64(perMinute)/60, 'g', 2, 64) + "/s"
+	}
+	return numberText((perMinute+30)/60) + "/s"
+}
+
+// charts returns one cluster-wide chart for each metric for which at least one broker returned samples.
+func (all answers) charts() (charts []chart) {
+	step := all.interval()
+	for _, f := range figures {
+		var sum stats.Curve
+		for _, a := range all {
+			sum = merge(sum, a.Curves[f.figure], f.figure, step, a.Interval)
+		}
+		if len(sum) > 0 {
+			top := int64(0)
+			if f.figure == stats.DiskUsed {
+				top = 100
+			}
+			charts = append(charts, chartOf(f.title, sum, top, step, f.text))
+		}
+	}
+	return charts
+}
+
+// lags returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
+// part of the history.
+func (all answers) lags() map[protocol.TopicPartition]stats.Curve {
+	found, step := map[protocol.TopicPartition]stats.Curve{}, all.interval()
+	for _, a := range all {
+		for _, p := range a.Partitions {
+			found[p.TopicPartition] = merge(found[p.TopicPartition], p.Curve, stats.Lag, step, a.Interval)
+		}
+	}
+	return found
+}
+
+// chart is a curve over time, as the parts of an SVG picture.
+type chart struct {
+	Title, Now, Peak, Span string
+	Width, Height          int
+	Line, Area             string // SVG path data
+}
+
+const chartHeight = 100
+
+// chartOf draws a non-empty curve. The upper edge of the chart is the larger of the curve's maximum and the argument top.
+func chartOf(title string, c stats.Curve, top int64, step time.Duration, text func(int64) string) chart {
+	peak := slices.Max(c)
+	out := chart{Title: title, Now: text(c[0]), Peak: text(peak), Span: spanText(time.Duration(len(c)) * step), Width: max(1, len(c)-1), Height: chartHeight}
+	var line strings.Builder
+	for x := range c {
+		value := c[len(c)-1-x]
+		y, command := chartHeight-1-value*(chartHeight-2)/max(peak, top, 1), "L"
+		if x == 0 {
+			command = "M"
+		} else if x < len(c)-1 && value == c[len(c)-x] && value == c[len(c)-2-x] {
+			continue // skip the points inside a flat segment
+		}
+		fmt.Fprintf(&line, "%s%d %d", command, x, y)
+	}
+	if len(c) == 1 {
+		line.WriteString("h1")
+	}
+	out.Line = line.String()
+	out.Area = fmt.Sprintf("%sV%dH0Z", out.Line, chartHeight)
+	return out
+}
+
+func spanText(d time.Duration) string {
+	switch {
+	case d < 90*time.Second:
+		return "last minute"
+	case d < 2*time.Hour:
+		return "last " + plural(int(d.Minutes()+0.5), "minute")
+	}
+	return "last " + plural(int(d.Hours()+0.5), "hour")
+}

@@ -1,0 +1,80 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
+)
+
+const (
+	decodeTimeout = 5 * time.Second // time limit per page, counted from the first record that has a schema id
+	// maxSchemas limits how many schemas one page requests. Arbitrary binary data can look as if it began with a schema id,
+	// and that id may differ in every record.
+	maxSchemas    = 50
+	decodedInList = 64 << 10 // maximum size of the JSON of a key or value that is listed or searched
+)
+
+var schemaNames = map[sr.SchemaType]string{sr.TypeAvro: "Avro", sr.TypeProtobuf: "Protobuf", sr.TypeJSON: "JSON Schema"}
+
+// decoder turns the keys and values of one page into JSON, with the schemas that the person may read.
+type decoder struct {
+	visit   *visit
+	schemas *serde.Schemas // created on first use, when some data contains a schema id
+	until   time.Time
+	asked   map[int]bool
+	spent   bool // some data was not decoded because decodeTimeout or maxSchemas was reached
+}
+
+var errSpent = fmt.Errorf("the page has reached its time limit for decoding, or needs more than %d schemas", maxSchemas)
+
+// decode returns data as JSON. It returns serde.ErrNoSchema if the data names no schema.
+func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error) {
+	id, ok := serde.ID(data)
+	if !ok {
+		return nil, nil, serde.ErrNoSchema
+	}
+	if d.schemas == nil {
+		client, err := d.visit.options.Registry(d.visit.who)
+		if err != nil {
+			return nil, nil, err
+		}
+		d.schemas, d.until, d.asked = serde.NewSchemas(client), time.Now().Add(decodeTimeout), map[int]bool{}
+	}
+	if !d.asked[id] && len(d.asked) == maxSchemas || time.Now().After(d.until) {
+		d.spent = true
+		return nil, nil, errSpent
+	}
+	d.asked[id] = true
+	ctx, cancel := context.WithDeadline(d.visit.ctx, d.until)
+	defer cancel()
+	return d.schemas.Decode(ctx, data, maxBytes)
+}
+
+// content is like contentOf, but for data that may have a schema. If the schema cannot be read or the data does not match
+// it, content shows the raw bytes.
+func (d *decoder) content(data []byte, most int, pretty bool) content {
+	text, codec, err := d.decode(data, max(most, decodedInList))
+	if err == nil {
+		c := contentOf(text, most, pretty)
+		c.Size, c.Form, c.Schema = len(data), schemaNames[codec.Type], codec.ID
+		return c
+	}
+	c := contentOf(data, most, pretty)
+	if err != serde.ErrNoSchema {
+		c.Undecoded = err.Error()
+	}
+	return c
+}
+
+// either reports whether the function test accepts the raw data or its decoded JSON form.
+func (d *decoder) either(data []byte, test func([]byte) bool) bool {
+	if test(data) {
+		return true
+	}
+	text, _, err := d.decode(data, decodedInList)
+	return err == nil && test(text)
+}

@@ -1,0 +1,328 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/stats"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	topicsOnPage     = stats.MaxFound - 1
+	partitionsOnPage = 200
+)
+
+// topicRow is a topic in the list.
+type topicRow struct {
+	Name       string
+	Internal   bool
+	Partitions int
+	Replicas   int // replication factor
+	Leaderless int
+	Behind     int // number of under-replicated partitions
+	Bytes      int64
+	Rate       int64   // records written per minute; -1: not known
+	held       []int32 // the topic's partition numbers, used to request their sizes
+}
+
+// topicsPage is one page of the list of topics.
+type topicsPage struct {
+	Find  string
+	Only  string // "trouble", "internal" or ""
+	From  string
+	Next  string // the name from which the next page begins; empty: there is none
+	Rows  []topicRow
+	Sizes bool // the user may see the sizes
+}
+
+func (v *visit) topics() error {
+	p := &topicsPage{Find: v.value("find"), Only: v.value("only"), From: v.value("from"), Rows: []topicRow{}}
+	own, err := v.askOwn(stats.Question{Search: &stats.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
+	if err != nil {
+		return err
+	}
+	names := own.Found
+	if len(names) > topicsOnPage {
+		names, p.Next = names[:topicsOnPage], names[topicsOnPage]
+	}
+	err = v.walkTopics(names, func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
+		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
+			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1})
+		}
+		p.Rows[len(p.Rows)-1].add(t)
+	})
+	if err != nil {
+		return err
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p.Sizes = v.sizes(info, p.Rows) == nil
+	v.rates(info, p.Rows)
+	return v.show("topics", "Topics", "topics", p)
+}
+
+func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
+	t.Partitions += len(part.Partitions)
+	for _, p := range part.Partitions {
+		t.Replicas = max(t.Replicas, len(p.Replicas))
+		switch {
+		case p.LeaderID < 0:
+			t.Leaderless++
+		case len(p.ISR) < len(p.Replicas):
+			t.Behind++
+		}
+		t.held = append(t.held, p.Partition)
+	}
+}
+
+// rates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
+func (v *visit) rates(info *clusterInfo, rows []topicRow) {
+	var q stats.Question
+	for i := range rows {
+		q.Rates = append(q.Rates, rows[i].Name)
+	}
+	all := v.recorded(info, q)
+	for i := range rows {
+		for _, a := range all {
+			if a.Rates != nil {
+				rows[i].Rate = max(rows[i].Rate, 0) + a.Rates[rows[i].Name]
+			}
+		}
+		if rows[i].Rate == 0 && all.incomplete() {
+			rows[i].Rate = -1
+		}
+	}
+}
+
+// sizes sets each row's Bytes to the total size of all replicas of the topic.
+func (v *visit) sizes(info *clusterInfo, rows []topicRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	index := map[string]*topicRow{}
+	var asked []kmsg.DescribeLogDirsRequestTopic
+	for i := range rows {
+		index[rows[i].Name] = &rows[i]
+		asked = append(asked, kmsg.DescribeLogDirsRequestTopic{Topic: rows[i].Name, Partitions: rows[i].held})
+	}
+	return v.logDirs(info, asked, func(_ int32, dir *kmsg.DescribeLogDirsResponseDir) {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if row := index[t.Topic]; row != nil {
+					row.Bytes += p.Size
+				}
+			}
+		}
+	})
+}
+
+// topicPage is the data for the page about one topic.
+type topicPage struct {
+	Name       string
+	Internal   bool
+	Count      int // number of partitions
+	Replicas   int
+	Records    int64 // end offset minus start offset, summed over the partitions shown
+	Bytes      int64 // -1: not known
+	Partitions []partitionRow
+	Previous   string // first partition of the previous page; empty if there is none
+	Next       string
+	Charts     []chart
+	Incomplete bool // see overviewPage.Incomplete
+	Settings   []settingRow
+	All        bool // settings with their default value are shown too
+	Hidden     []failure
+}
+
+type partitionRow struct {
+	Partition  int32
+	Leader     int32
+	Replicas   []int32
+	ISR        []int32
+	Start, End int64 // -1: not known
+	Bytes      int64 // size of the leader's replica; -1 if unknown
+}
+
+// Missing returns the replicas that are not in sync.
+func (p *partitionRow) Missing() []int32 {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
+}
+
+func (v *visit) topic() error {
+	t, err := v.cluster.topic(v.r.PathValue("topic"))
+	if err != nil {
+		return err
+	}
+	p := &topicPage{Name: t.name, Internal: t.internal, Count: len(t.partitions), Bytes: -1, All: v.value("settings") == "all"}
+	from, _ := strconv.Atoi(v.value("from"))
+	from = min(max(from, 0), len(t.partitions))
+	to := min(from+partitionsOnPage, len(t.partitions))
+	if from > 0 {
+		p.Previous = strconv.Itoa(max(0, from-partitionsOnPage))
+	}
+	if to < len(t.partitions) {
+		p.Next = strconv.Itoa(to)
+	}
+	t.partitions = t.partitions[from:to]
+	for _, part := range t.partitions {
+		p.Replicas = max(p.Replicas, len(part.Replicas))
+		p.Partitions = append(p.Partitions, partitionRow{part.Partition, part.Leader, part.Replicas, part.ISR, -1, -1, -1})
+	}
+	if err := v.addOffsets(p, t); err != nil {
+		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	answers := v.recorded(info, stats.Question{Topic: t.name})
+	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
+	if err := v.addSizes(info, p); err != nil {
+		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	}
+	if p.Settings, err = v.settings(configuredTopic(t.name), p.All); err != nil {
+		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	}
+	return v.show("topic", t.name, "topics", p)
+}
+
+func (v *visit) addOffsets(p *topicPage, t *topicParts) error {
+	asked := map[string]*topicParts{t.name: t}
+	start, err := v.offsets(asked, every, atStart)
+	if err != nil {
+		return err
+	}
+	end, err := v.offsets(asked, every, atEnd)
+	for i := range p.Partitions {
+		row := &p.Partitions[i]
+		key := protocol.TopicPartition{Topic: t.name, Partition: row.Partition}
+		first, known := start[key]
+		last, ended := end[key]
+		if known && ended {
+			row.Start, row.End = first, last
+			p.Records += last - first
+		}
+	}
+	return err
+}
+
+func (v *visit) addSizes(info *clusterInfo, p *topicPage) error {
+	index := map[int32]*partitionRow{}
+	topic := kmsg.DescribeLogDirsRequestTopic{Topic: p.Name}
+	for i := range p.Partitions {
+		index[p.Partitions[i].Partition] = &p.Partitions[i]
+		topic.Partitions = append(topic.Partitions, p.Partitions[i].Partition)
+	}
+	total := int64(0)
+	err := v.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{topic}, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
+		for _, t := range dir.Topics {
+			for _, replica := range t.Partitions {
+				total += replica.Size
+				if row := index[replica.Partition]; row != nil && row.Leader == broker {
+					row.Bytes = replica.Size
+				}
+			}
+		}
+	})
+	if isDenied(err) {
+		return err
+	}
+	p.Bytes = total
+	return err
+}
+
+// newTopic is the form that creates a topic.
+type newTopic struct {
+	Name       string
+	Partitions string
+	Replicas   string
+	Settings   string // key=value, one a line
+	Command    string
+	Failure    *failure
+}
+
+func (v *visit) createForm() error {
+	f := v.newTopic()
+	return v.show("new-topic", "New topic", "topics", f)
+}
+
+func (v *visit) newTopic() *newTopic {
+	f := &newTopic{Name: v.value("name"), Partitions: v.value("partitions"), Replicas: v.value("replicas"), Settings: lines(v.r.FormValue("settings"))}
+	var words []string
+	if f.Partitions != "" {
+		words = append(words, "-p", f.Partitions)
+	}
+	if f.Replicas != "" {
+		words = append(words, "-r", f.Replicas)
+	}
+	for _, line := range settingLines(f.Settings) {
+		words = append(words, "-c", line)
+	}
+	f.Command = commandFor("topic create", cmp.Or(f.Name, "NAME"), words...)
+	return f
+}
+
+// lines converts the CR LF line ends that browsers send in form fields to LF.
+func lines(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
+
+func (v *visit) create() error {
+	f := v.newTopic()
+	if v.asksForCommand(f.Command) {
+		return nil
+	}
+	if err := v.createTopic(f); err != nil {
+		f.Failure = v.problemOf(err)
+		return v.show("new-topic", "New topic", "topics", f)
+	}
+	return v.seeOther("/topics/" + f.Name)
+}
+
+func (v *visit) createTopic(f *newTopic) error {
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = f.Name, -1, -1
+	if f.Name == "" {
+		return inputError("the topic needs a name")
+	}
+	if f.Partitions != "" {
+		n, err := strconv.ParseInt(f.Partitions, 10, 32)
+		if err != nil || n < 1 {
+			return inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
+		}
+		t.NumPartitions = int32(n)
+	}
+	if f.Replicas != "" {
+		n, err := strconv.ParseInt(f.Replicas, 10, 16)
+		if err != nil || n < 1 {
+			return inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
+		}
+		t.ReplicationFactor = int16(n)
+	}
+	for _, line := range entries(f.Settings) {
+		name, value, err := assignment(line)
+		if err != nil {
+			return err
+		}
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
+	}
+	req := latest(kmsg.NewPtrCreateTopicsRequest())
+	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, changeTimeoutMs
+	resp, err := ask[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, answer := range resp.Topics {
+		if err := denied(answer.ErrorCode, answer.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

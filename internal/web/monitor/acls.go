@@ -1,0 +1,42 @@
+package monitor
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+// ACLUser is a Broker that tracks which ACLs have been used in an authorization decision.
+type ACLUser interface {
+	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
+	UnusedACLs() []*acl.Binding
+}
+
+// unusedACL is the JSON form of an ACL. Its values are spelled as in Kafka's command-line tools.
+type unusedACL struct {
+	ResourceType string `json:"resourceType"`
+	ResourceName string `json:"resourceName"`
+	PatternType  string `json:"patternType"`
+	Principal    string `json:"principal"`
+	Permission   string `json:"permission"`
+	Operation    string `json:"operation"`
+	Host         string `json:"host"`
+}
+
+// unusedACLs answers with a list of the unused ACLs in JSON.
+func (s *Server) unusedACLs(w http.ResponseWriter, _ *http.Request) {
+	b := s.broker.Load()
+	if b == nil {
+		http.Error(w, "the broker is starting", http.StatusServiceUnavailable)
+		return
+	}
+	list := []unusedACL{}
+	if user, ok := (*b).(ACLUser); ok {
+		for _, a := range user.UnusedACLs() {
+			list = append(list, unusedACL{a.ResourceType.Name(), a.ResourceName, a.PatternType.Name(), a.Principal, a.Permission.Name(), a.Operation.Name(), a.Host})
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	json.NewEncoder(w).Encode(list)
+}

@@ -1,0 +1,49 @@
+package web
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+var errBadForwardedFor = &refusal{http.StatusBadRequest, "the header X-Forwarded-For of the proxy is not a list of IP addresses", false}
+
+// locate sets the address of the client that sends a request on the connection.
+func (s *Server) locate(r *http.Request, c *connection) *refusal {
+	address, ok := clientAddress(c.peer, r.Header.Values("X-Forwarded-For"), s.opts.Context.Config().Broker().TrustedProxies)
+	if !ok {
+		return errBadForwardedFor
+	}
+	if address != c.address {
+		// A proxy uses one connection for many clients. The login of each is checked and recorded with its own address.
+		c.address, c.login = address, login{}
+	}
+	return nil
+}
+
+// clientAddress returns the address of the client behind the trusted proxies. Each proxy appends the address of its own
+// peer to X-Forwarded-For, so the list is read from its end, up to the first address that is not a trusted proxy. The client
+// may have written everything before that. clientAddress reports false if an entry that it needs is not an address.
+func clientAddress(peer netip.Addr, forwardedFor []string, proxies []netip.Prefix) (_ netip.Addr, ok bool) {
+	isProxy := func(network netip.Prefix) bool { return network.Contains(peer.WithZone("")) }
+	rest := strings.Join(forwardedFor, ",")
+	for rest != "" && slices.ContainsFunc(proxies, isProxy) {
+		comma := strings.LastIndexByte(rest, ',')
+		if peer, ok = parseForwarded(strings.TrimSpace(rest[comma+1:])); !ok {
+			return netip.Addr{}, false
+		}
+		rest = rest[:max(comma, 0)]
+	}
+	return peer, true
+}
+
+// parseForwarded reads one entry of X-Forwarded-For. Some proxies add the client's port.
+func parseForwarded(text string) (netip.Addr, bool) {
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		withPort, _ := netip.ParseAddrPort(text)
+		address = withPort.Addr()
+	}
+	return address.Unmap().WithZone(""), address.IsValid()
+}

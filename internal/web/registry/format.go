@@ -1,0 +1,110 @@
+package registry
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/avro"
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+	"github.com/barnabas-broker/barnabas/internal/schema/jsonschema"
+	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// Types of schemas.
+const (
+	typeAvro     = "AVRO"
+	typeJSON     = "JSON"
+	typeProtobuf = "PROTOBUF"
+)
+
+var schemaTypes = []string{typeJSON, typeProtobuf, typeAvro} // in Confluent's order
+
+// content is a parsed schema of any type.
+type content interface {
+	// Text returns the text to store, without insignificant parts such as white space. If normalize is true, elements whose
+	// order does not matter are sorted.
+	Text(normalize bool) string
+	// reads returns the reasons why a reader with this schema cannot read all data written with the schema writer. Both
+	// schemas must have the same type.
+	reads(writer content) (problems []string, err error)
+}
+
+type (
+	avroContent     struct{ *avro.Schema }
+	jsonContent     struct{ *jsonschema.Schema }
+	protobufContent struct{ *protobuf.Schema }
+)
+
+func (c avroContent) reads(writer content) ([]string, error) {
+	return c.Reads(writer.(avroContent).Schema)
+}
+
+func (c jsonContent) reads(writer content) ([]string, error) {
+	return c.Reads(writer.(jsonContent).Schema)
+}
+
+func (c protobufContent) reads(writer content) ([]string, error) {
+	return c.Reads(writer.(protobufContent).Schema)
+}
+
+// parse parses a schema of the given type. It converts a panic into an error, so that a client's schema cannot crash the
+// broker.
+func parse(kind, text string, imports []document.Import) (c content, err error) {
+	defer fault.Recover(&err)
+	switch kind {
+	case typeAvro:
+		s, err := avro.Parse(text, imports...)
+		return avroContent{s}, err
+	case typeJSON:
+		s, err := jsonschema.Parse(text, imports...)
+		return jsonContent{s}, err
+	case typeProtobuf:
+		s, err := protobuf.Parse(text, imports...)
+		return protobufContent{s}, err
+	}
+	return nil, errorf(codeInvalidSchema, "This registry cannot read schemas of the type %.100s", kind)
+}
+
+// formOf returns a schema's form: a digest that is the same for equal schemas. It returns "" if this registry cannot parse
+// the schema. Schemas are equal only if their references are equal too. The referenced schemas are not read, because they
+// may come later in the topic.
+func formOf(kind, text string, references []Reference) (form string) {
+	form, err := plainFormOf(kind, text, len(references) > 0)
+	if err != nil {
+		return ""
+	}
+	return digestOf(kind, form, references)
+}
+
+// digestOf computes the result of formOf from the result of plainFormOf.
+func digestOf(kind, form string, references []Reference) string {
+	head, err := json.Marshal(struct {
+		Type       string
+		References []Reference
+	}{kind, references})
+	if err != nil {
+		return ""
+	}
+	digest := sha256.Sum256(append(head, form...))
+	return string(digest[:])
+}
+
+func plainFormOf(kind, text string, refers bool) (form string, err error) {
+	defer fault.Recover(&err)
+	switch {
+	case kind == typeProtobuf:
+		return protobuf.Form(text)
+	case kind == typeAvro && !refers:
+		parsed, err := avro.Parse(text)
+		if err != nil {
+			return "", err
+		}
+		return parsed.Text(true), nil
+	case kind == typeAvro, kind == typeJSON:
+		v, err := document.Parse(text)
+		return v.Compact(true), err
+	}
+	return "", errors.New("unknown type")
+}

@@ -1,0 +1,411 @@
+package registry
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
+)
+
+// checkReadable returns an error unless the caller may read the given version of the subject. [call.find] explains the rule.
+func (c *call) checkReadable(subject string, number int) error {
+	if sees(c.who, subject) {
+		return nil
+	}
+	readable := false
+	c.h.store.View(func(s *State) {
+		if v, err := s.Version(subject, number, true); err == nil {
+			readable = s.isUsedBy(v, func(subject string) bool { return sees(c.who, subject) })
+		}
+	})
+	if readable {
+		return nil
+	}
+	return check(c.who, acl.Describe, subject)
+}
+
+// versionAnswer is a version in a response.
+type versionAnswer struct {
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+	ID      int    `json:"id"`
+	schemaAnswer
+}
+
+type schemaAnswer struct {
+	Type       string          `json:"schemaType,omitempty"` // omitted for Avro
+	References []Reference     `json:"references,omitempty"`
+	Metadata   json.RawMessage `json:"metadata,omitempty"`
+	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
+	Text       string          `json:"schema"`
+	MaxID      int             `json:"maxId,omitempty"`
+	Subjects   []string        `json:"subjects,omitzero"`
+}
+
+func answerOf(v *Version) versionAnswer {
+	return versionAnswer{v.Subject, v.Number, v.Schema.ID, v.Schema.answer()}
+}
+
+// answerWith returns the response with a schema in the format that the request asks for. Python's clients ask for the
+// serialized format of Protobuf schemas, which is a descriptor in base64.
+func (c *call) answerWith(s *Schema) (a schemaAnswer, err error) {
+	a = s.answer()
+	switch format := c.query.Get("format"); {
+	case format == "" || format == "ignore_extensions" || format == "resolved" && len(s.References) == 0:
+		return a, nil
+	case format != "serialized" || s.Type != typeProtobuf:
+		return a, errorf(codeUnprocessable, "This registry does not support the format %.100s of %.100s", format, s.Type)
+	}
+	var imports []document.Import
+	if err := c.view(func(state *State) error { imports, err = state.imports(s.Context, s.References); return err }); err != nil {
+		return a, err
+	}
+	busy := c.work().do(func() {
+		var parsed *protobuf.Schema
+		if parsed, err = protobuf.Parse(s.Text, imports...); err == nil {
+			a.Text, err = parsed.Serialized()
+		}
+	})
+	if err != nil {
+		err = errorf(codeInvalidSchema, "The schema %d cannot be read: %.1000s", s.ID, err)
+	}
+	return a, cmp.Or(busy, err)
+}
+
+func (s *Schema) answer() schemaAnswer {
+	a := schemaAnswer{Type: s.Type, References: s.References, Metadata: s.Metadata, RuleSet: s.RuleSet, Text: s.Text}
+	if a.Type == typeAvro {
+		a.Type = ""
+	}
+	return a
+}
+
+// wantsDeleted returns whether the request asks for deleted versions, and whether it asks only for those.
+func (c *call) wantsDeleted() (deleted, only bool) {
+	only = c.flag("deletedOnly") || c.flag("deleted_only")
+	return only || c.flag("deleted"), only
+}
+
+func (c *call) listSubjects() (any, error) {
+	selects := c.selection(anyContext)
+	deleted, only := c.wantsDeleted()
+	var names []string
+	err := c.view(func(s *State) error {
+		names = slices.DeleteFunc(s.Subjects(deleted), func(name string) bool {
+			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !sees(c.who, name)
+		})
+		return nil
+	})
+	return page(c, names), err
+}
+
+func (c *call) listVersions() (any, error) {
+	if err := check(c.who, acl.Describe, c.subject); err != nil {
+		return nil, err
+	}
+	deleted, only := c.wantsDeleted()
+	var numbers []int
+	err := c.view(func(s *State) error {
+		for _, v := range s.Versions(c.subject, deleted) {
+			if !only || v.Deleted {
+				numbers = append(numbers, v.Number)
+			}
+		}
+		if numbers == nil {
+			return subjectNotFound(c.subject)
+		}
+		return nil
+	})
+	return page(c, numbers), err
+}
+
+// find returns the version with the number in the path. The caller may read it if it may describe the subject, or another
+// subject whose schema refers to this version, because that schema is unusable without the version.
+func (c *call) find() (v *Version, err error) {
+	number, err := c.version()
+	if err != nil {
+		return nil, err
+	}
+	deleted, _ := c.wantsDeleted()
+	readable := sees(c.who, c.subject)
+	err = c.view(func(s *State) error {
+		v, err = s.Version(c.subject, number, deleted)
+		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return sees(c.who, subject) })
+		return err
+	})
+	if !readable { // deny in the same way whether or not the version exists
+		if err := check(c.who, acl.Describe, c.subject); err != nil {
+			return nil, err
+		}
+	}
+	return v, err
+}
+
+func (c *call) getVersion() (any, error) {
+	v, err := c.find()
+	if err != nil {
+		return nil, err
+	}
+	a := answerOf(v)
+	a.schemaAnswer, err = c.answerWith(v.Schema)
+	return a, err
+}
+
+// getVersionText answers with the schema alone. A schema is JSON, so the response is the schema's text itself.
+func (c *call) getVersionText() (any, error) {
+	v, err := c.find()
+	if err != nil {
+		return nil, err
+	}
+	return v.Schema.raw(), nil
+}
+
+func (s *Schema) raw() any {
+	if s.Type == typeProtobuf || !json.Valid([]byte(s.Text)) {
+		return s.Text
+	}
+	return json.RawMessage(s.Text)
+}
+
+func (c *call) getReferencedBy() (any, error) {
+	v, err := c.find()
+	if err != nil {
+		return nil, err
+	}
+	ids := []int{}
+	c.h.store.View(func(s *State) {
+		for _, by := range s.referencedBy(v, false) {
+			if by.Schema.Context == v.Schema.Context && sees(c.who, by.Subject) { // an id is meaningful only in its own context
+				ids = append(ids, by.Schema.ID)
+			}
+		}
+	})
+	return ids, nil
+}
+
+func (c *call) listSchemas() (any, error) {
+	selects := c.selection("")
+	deleted, _ := c.wantsDeleted()
+	var list versionList
+	err := c.view(func(s *State) error {
+		for _, name := range s.Subjects(deleted) {
+			if !selects(name) || !sees(c.who, name) {
+				continue
+			}
+			versions := s.Versions(name, deleted)
+			if c.flag("latestOnly") {
+				versions = versions[len(versions)-1:]
+			}
+			list = append(list, versions...)
+		}
+		return nil
+	})
+	return versionList(page(c, list)), err
+}
+
+// schema returns the schema with the id in the path; see State.readable. The schema of an id never changes, so the topic is
+// not read if the current State settles the answer. That is the case if the requested context has the id, the caller may see
+// the schema, and no schema in another context could take precedence.
+func (c *call) schema() (*Schema, error) {
+	id, err := strconv.Atoi(c.PathValue("id"))
+	if err != nil {
+		return nil, schemaNotFound()
+	}
+	asked := c.query.Get("subject")
+	subject := qualify(c.within.context, asked)
+	context, searches := contextOf(subject), asked != "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
+	var found []*Schema
+	var isOwn, isCertain bool
+	look := func(s *State) {
+		found = s.readable(id, subject, searches, func(name string) bool { return sees(c.who, name) })
+		isOwn = len(found) == 1 && found[0].Context == context
+		isCertain = isOwn && (!searches || found[0].subjects[subject])
+	}
+	if c.h.store.View(look); isCertain {
+		return found[0], nil
+	}
+	if err := c.refresh(); err != nil && !isOwn { // if the topic is unreadable, a match in the requested context will do
+		return nil, err
+	}
+	switch c.h.store.View(look); len(found) {
+	case 0:
+		return c.hiddenSchema(id, subject)
+	case 1:
+		return found[0], nil
+	}
+	return nil, errorf(codeInvalidSubject, "The id %d has different schemas in the contexts %s and %s: name the context in the subject or in the address of the registry",
+		id, labelOf(found[0].Context), labelOf(found[1].Context))
+}
+
+// hiddenSchema handles a request for an id that belongs to no subject that the caller may see. It returns an error, unless
+// the ACLs are in dry-run mode.
+func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
+	c.h.store.View(func(s *State) {
+		if found = s.space(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
+			subject = slices.Min(slices.Collect(maps.Keys(found.subjects)))
+		}
+	})
+	if found == nil {
+		return nil, schemaNotFound()
+	}
+	if err := check(c.who, acl.Describe, subject); err != nil { // logs which ACL would allow it
+		// do not reveal the subjects' names
+		return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id)
+	}
+	return found, nil
+}
+
+func (c *call) getSchema() (any, error) {
+	s, err := c.schema()
+	if err != nil {
+		return nil, err
+	}
+	a, err := c.answerWith(s)
+	if err != nil {
+		return nil, err
+	}
+	if s.Context != contextOf(qualify(c.within.context, c.query.Get("subject"))) {
+		a.References = resolve(s.Context, s.References) // qualify the subjects, or the client would look in the default context
+	}
+	if c.flag("fetchMaxId") {
+		c.h.store.View(func(state *State) { a.MaxID = state.space(s.Context).maxID })
+	}
+	if c.flag("includeSubjects") { // Karapace's REST proxy sets this parameter, and fails without the list
+		a.Subjects, err = c.subjectsOf()
+	}
+	return a, err
+}
+
+func (c *call) getSchemaText() (any, error) {
+	s, err := c.schema()
+	if err != nil {
+		return nil, err
+	}
+	return s.raw(), nil
+}
+
+// versionsOf returns the versions whose schema has the id given in the request path. It omits subjects that the caller may
+// not see.
+func (c *call) versionsOf() (list []*Version, err error) {
+	found, err := c.schema()
+	if err != nil {
+		return nil, err
+	}
+	deleted, _ := c.wantsDeleted()
+	err = c.view(func(s *State) error {
+		for _, name := range slices.Sorted(maps.Keys(found.subjects)) {
+			if !sees(c.who, name) {
+				continue
+			}
+			for _, v := range s.Versions(name, deleted) {
+				if v.Schema.ID == found.ID {
+					list = append(list, v)
+				}
+			}
+		}
+		return nil
+	})
+	return list, err
+}
+
+// subjectsOf returns the subjects of the versions that versionsOf returns.
+func (c *call) subjectsOf() ([]string, error) {
+	versions, err := c.versionsOf()
+	names := []string{}
+	for _, v := range versions {
+		names = append(names, v.Subject)
+	}
+	return slices.Compact(names), err
+}
+
+func (c *call) getSchemaSubjects() (any, error) {
+	names, err := c.subjectsOf()
+	return page(c, names), err
+}
+
+func (c *call) getSchemaVersions() (any, error) {
+	type answer struct {
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+	}
+	versions, err := c.versionsOf()
+	var list []answer
+	for _, v := range versions {
+		list = append(list, answer{v.Subject, v.Number})
+	}
+	return page(c, list), err
+}
+
+func (c *call) deleteSubject() (any, error) {
+	if err := check(c.who, acl.Delete, c.subject); err != nil {
+		return nil, err
+	}
+	var numbers []int
+	forGood := c.flag("permanent")
+	err := c.who.Administer(c.resource(), deletion(forGood), func() error {
+		return c.change(func(s *State) (records []record, err error) {
+			numbers, records, err = s.deleteSubject(c.subject, forGood)
+			return records, err
+		})
+	})
+	return numbers, c.explainReferences(err)
+}
+
+// explainReferences adds to the error of a deletion that subjects which the caller may not read refer to the schema, if that
+// is so. The caller cannot find these subjects, so the log names them for an administrator.
+func (c *call) explainReferences(err error) error {
+	const maxLogged = 10
+	refused, ok := errors.AsType[*referencedError](err)
+	if !ok {
+		return err
+	}
+	var hidden []string
+	for _, v := range refused.by {
+		if len(hidden) < maxLogged && !sees(c.who, v.Subject) {
+			hidden = append(hidden, fmt.Sprintf("%s version %d", v.Subject, v.Number))
+		}
+	}
+	if len(hidden) == 0 {
+		return refused.answer
+	}
+	if skipped, ok := c.who.Context.Refusals.Say(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
+		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
+			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
+	}
+	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", refused.answer.Message)
+}
+
+func deletion(forGood bool) string {
+	if forGood {
+		return "delete permanently"
+	}
+	return "delete"
+}
+
+func (c *call) deleteVersion() (any, error) {
+	if err := check(c.who, acl.Delete, c.subject); err != nil {
+		return nil, err
+	}
+	number, err := c.version()
+	if err != nil {
+		return nil, err
+	}
+	forGood := c.flag("permanent")
+	deleted := 0
+	err = c.who.Administer(c.resource(), deletion(forGood)+" version "+c.PathValue("version"), func() error {
+		return c.change(func(s *State) (records []record, err error) {
+			deleted, records, err = s.deleteVersion(c.subject, number, forGood)
+			return records, err
+		})
+	})
+	return deleted, c.explainReferences(err)
+}

@@ -1,0 +1,46 @@
+package registry_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/brokertest"
+)
+
+// guarded starts a broker with the super user alice. bob may write to the topic orders, and carl has no rights.
+func guarded(t *testing.T, settings ...string) *brokertest.Broker {
+	b := brokertest.Start(t, append(settings, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN", "connection.failed.authentication.delay.ms=0",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="secret" user_carl="secret";`,
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:alice", "barnabas.http.listeners=HTTP://127.0.0.1:0")...)
+	allow(t, b, "User:bob", acl.TopicResource, "orders", acl.Write)
+	return b
+}
+
+// play sends requests. Each line has a user, a method, a path, a body without spaces if there is one, an arrow, and the
+// beginning of the answer: its status and its body, or the status and the code of an error.
+func play(t *testing.T, b *brokertest.Broker, script string) {
+	t.Helper()
+	for line := range strings.Lines(strings.TrimSpace(script)) {
+		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
+		f := append(strings.Fields(request), "")
+		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).answer(t, b)
+		if got = strings.Replace(got, `{"error_code":`, "", 1); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", request, got, want)
+		}
+	}
+}
+
+func TestSettingMapsSubjectsToTopics(t *testing.T) {
+	play(t, guarded(t, "barnabas.schemas.subject.topics=com.acme.*=orders,com.acme.Salary=staff"), `
+		bob  POST   /subjects/com.acme.Order/versions   {"schema":"\"int\""} -> 200 {"id":1}
+		bob  POST   /subjects/com.acme.Salary/versions  {"schema":"\"int\""} -> 403
+		bob  POST   /subjects/com.acme.t-value/versions {"schema":"\"int\""} -> 403
+		bob  POST   /subjects/org.Order/versions        {"schema":"\"int\""} -> 403
+		bob  GET    /subjects -> 200 ["com.acme.Order"]
+		bob  GET    /schemas/ids/1 -> 200
+		bob  DELETE /subjects/com.acme.Order -> 403
+		carl GET    /subjects -> 200 []
+		carl GET    /schemas/ids/1 -> 403`)
+}

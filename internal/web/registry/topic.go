@@ -1,0 +1,257 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// TopicName is the topic of the schemas.
+const TopicName = metadata.SchemasTopic
+
+const (
+	readBytes       = 4 << 20
+	appendTimeoutMs = 5000
+)
+
+// Topic implements [Log] for a broker. It reads and writes through the partition's leader, which may be this broker.
+type Topic struct {
+	*request.Context
+	Peers       *brokerclient.Peers
+	EnsureTopic func(ctx context.Context, name string) error // creates the topic if it does not exist
+
+	reads, appends connection
+}
+
+// connection is a connection to the partition's leader, if that is another broker.
+type connection struct {
+	conn   *brokerclient.Connection // nil if there is none
+	leader int32
+}
+
+// End implements Log.
+func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error) {
+	topic := t.Image().Topic(TopicName)
+	if topic == nil {
+		return id, 0, nil
+	}
+	if len(topic.Partitions) != 1 {
+		return id, 0, errorf(codeStoreFailed, "The topic %s has %d partitions; the registry needs exactly one", TopicName, len(topic.Partitions))
+	}
+	local, err := t.local()
+	if local != nil {
+		if !t.Replicas.Get(TopicName, 0).IsCaughtUp() {
+			return id, 0, protocol.ErrOffsetNotAvailable // this broker has just become leader; its high watermark may be stale
+		}
+		return topic.ID, local.HighWatermark(), nil
+	}
+	if err != nil {
+		return id, 0, err
+	}
+	r := kmsg.NewPtrListOffsetsRequest()
+	r.Version, r.ReplicaID = 7, -1
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Timestamp, p.CurrentLeaderEpoch = log.TimestampLatest, -1
+	r.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: TopicName, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	response, err := t.ask(ctx, &t.reads, r)
+	if err != nil {
+		return id, 0, err
+	}
+	topics := response.(*kmsg.ListOffsetsResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
+		return id, 0, protocol.ErrUnknownServerError
+	}
+	answer := topics[0].Partitions[0]
+	return topic.ID, answer.Offset, errorOf(answer.ErrorCode)
+}
+
+// DeleteRetention implements Log.
+func (t *Topic) DeleteRetention() time.Duration { return t.settings().DeleteRetention }
+
+func (t *Topic) settings() *log.Config {
+	return t.Config().Topic(t.Image().Config(metadata.TopicResource, TopicName))
+}
+
+// errorOf returns the error of a code, nil for the code 0.
+func errorOf(code int16) error {
+	if code == 0 {
+		return nil
+	}
+	return protocol.ErrorCode(code)
+}
+
+// local returns the partition's log if this broker leads it. It returns nil without an error if another broker does.
+func (t *Topic) local() (*log.Log, error) {
+	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
+	switch {
+	case p == nil:
+		return nil, protocol.ErrUnknownTopicOrPartition
+	case p.Leader < 0:
+		return nil, protocol.ErrLeaderNotAvailable
+	case p.Leader != t.NodeID:
+		return nil, nil
+	}
+	replica := t.Replicas.Get(TopicName, 0)
+	if replica == nil {
+		return nil, protocol.ErrNotLeaderOrFollower
+	}
+	l, _, err := replica.Leader(-1)
+	return l, err
+}
+
+// ask sends a request to the partition's leader, over a new connection if the old one fails.
+func (t *Topic) ask(ctx context.Context, c *connection, r kmsg.Request) (kmsg.Response, error) {
+	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
+	if p == nil || p.Leader < 0 {
+		return nil, protocol.ErrLeaderNotAvailable
+	}
+	if c.conn != nil && c.leader != p.Leader {
+		c.close()
+	}
+	if c.conn != nil {
+		// The leader may have closed the connection after a long idle time. Then the request is sent again over a new
+		// one.
+		if response, err := c.conn.Request(ctx, r); err == nil {
+			return response, nil
+		}
+		c.close()
+	}
+	conn, err := t.Peers.Connect(ctx, p.Leader)
+	if err != nil {
+		return nil, err
+	}
+	c.conn, c.leader = &conn, p.Leader
+	response, err := conn.Request(ctx, r)
+	if err != nil {
+		c.close()
+	}
+	return response, err
+}
+
+func (c *connection) close() {
+	if c.conn != nil {
+		c.conn.Close()
+		c.conn = nil
+	}
+}
+
+// Close implements Log.
+func (t *Topic) Close() {
+	t.reads.close()
+	t.appends.close()
+}
+
+// Read implements Log.
+func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64, err error) {
+	local, err := t.local()
+	if err != nil {
+		return nil, 0, err
+	}
+	if local != nil {
+		found, err := local.Read(max(from, local.LogStartOffset()), readBytes, log.UpToHighWatermark, true)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer found.Region.Release()
+		batches, err = found.Region.AppendTo(nil)
+		return batches, found.HighWatermark, err
+	}
+	r := kmsg.NewPtrFetchRequest()
+	r.Version, r.ReplicaID, r.MinBytes, r.MaxBytes, r.SessionEpoch = 12, -1, 1, readBytes, -1
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = from, readBytes, -1, -1
+	r.Topics = []kmsg.FetchRequestTopic{{Topic: TopicName, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	response, err := t.ask(ctx, &t.reads, r)
+	if err != nil {
+		return nil, 0, err
+	}
+	topics := response.(*kmsg.FetchResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
+		return nil, 0, protocol.ErrUnknownServerError
+	}
+	answer := &topics[0].Partitions[0]
+	if answer.ErrorCode == int16(protocol.ErrOffsetOutOfRange) && answer.LogStartOffset > from {
+		return t.Read(ctx, answer.LogStartOffset)
+	}
+	return answer.RecordBatches, answer.HighWatermark, errorOf(answer.ErrorCode)
+}
+
+// Append implements Log.
+func (t *Topic) Append(ctx context.Context, batch []byte) error {
+	err := t.append(ctx, batch)
+	switch {
+	case errors.Is(err, protocol.ErrMessageTooLarge), errors.Is(err, protocol.ErrRecordListTooLarge):
+		return errorf(codeSchemaTooLarge, "The change has %d bytes, more than the topic %s accepts (max.message.bytes)", len(batch), TopicName)
+	case errors.Is(err, protocol.ErrTopicAuthorizationFailed), errors.Is(err, protocol.ErrClusterAuthorizationFailed), errors.Is(err, protocol.ErrInvalidRecord):
+		t.Logger.Warn("the schemas topic cannot be written", "err", err)
+		return errorf(codeStoreFailed, "This broker cannot write to the topic %s; its log says why", TopicName)
+	}
+	return err
+}
+
+func (t *Topic) append(ctx context.Context, batch []byte) error {
+	if t.Image().Topic(TopicName) == nil {
+		if err := t.EnsureTopic(ctx, TopicName); err != nil {
+			return errorf(codeStoreFailed, "The topic %s cannot be created yet; the broker's log says why", TopicName)
+		}
+		if err := t.awaitLeader(ctx); err != nil {
+			return err
+		}
+	}
+	if c := t.settings(); c.Delete || !c.Compact {
+		return errorf(codeStoreFailed, "The topic %s would lose schemas: it needs cleanup.policy=compact", TopicName)
+	}
+	local, err := t.local()
+	if err != nil {
+		return err
+	}
+	if local != nil {
+		done := make(chan error, 1)
+		internaltopic.AppendAndWait(t.Replicas.Get(TopicName, 0), batch,
+			log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce, Origin: log.OriginClient}, log.DurableOff, func(err error) { done <- err })
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	r := kmsg.NewPtrProduceRequest()
+	r.Version, r.Acks, r.TimeoutMillis = 9, -1, appendTimeoutMs
+	r.Topics = []kmsg.ProduceRequestTopic{{Topic: TopicName, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	response, err := t.ask(ctx, &t.appends, r)
+	if err != nil {
+		return err
+	}
+	topics := response.(*kmsg.ProduceResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
+		return protocol.ErrUnknownServerError
+	}
+	return errorOf(topics[0].Partitions[0].ErrorCode)
+}
+
+// awaitLeader returns when this broker knows the leader of the partition.
+func (t *Topic) awaitLeader(ctx context.Context) error {
+	known := make(chan struct{}, 1)
+	cancel := t.Metadata.Subscribe(func(_ *metadata.Delta, image *metadata.Image) {
+		if p := image.Partition(protocol.TopicPartition{Topic: TopicName}); p != nil && p.Leader >= 0 && len(known) == 0 {
+			known <- struct{}{}
+		}
+	})
+	defer cancel()
+	select {
+	case <-known:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,164 @@
+package rest
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+)
+
+const (
+	// clientID is the client id under which quotas and the audit record know this API.
+	clientID = "barnabas-rest"
+	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
+	idleClient = time.Minute
+	// maxClients limits the Kafka clients that one principal can have at a time, one for each of its addresses; see
+	// package places.
+	maxClients = 64
+	// maxDialing limits the connections that are being opened to one broker. Until such a connection has named its caller,
+	// it counts for this broker's address in max.connections.per.ip.
+	maxDialing = 4
+)
+
+// identity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
+type identity struct {
+	principal auth.Principal
+	host      netip.Addr
+	listener  string
+}
+
+func identityOf(who *request.Caller) identity {
+	return identity{who.Principal, who.Host, who.Listener}
+}
+
+// clients holds one Kafka client for each recent caller.
+type clients struct {
+	mu     sync.Mutex
+	of     map[identity]*client
+	places limit.Places[auth.Origin] // counts the clients by request.Caller.Origin
+	closed bool
+}
+
+// client is the Kafka client of a caller.
+type client struct {
+	*kgo.Client
+	origin auth.Origin
+	users  int       // the number of requests that are using the client
+	used   time.Time // when the last request finished with it
+}
+
+func (c *clients) init() {
+	c.of, c.places.Most = map[identity]*client{}, maxClients
+}
+
+// options returns the options that all Kafka clients of a caller share, followed by the extra ones given.
+func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
+	caller := *who // copied, because the client outlives the HTTP request
+	return append([]kgo.Opt{
+		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			release, err := h.dialing.take(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			defer release()
+			return h.opts.Dial(ctx, &caller, address)
+		}),
+	}, more...)
+}
+
+// client returns the caller's Kafka client, and a function to call when the request has finished using it.
+func (c *call) client() (cl *kgo.Client, done func(), err error) {
+	all, id := &c.h.clients, identityOf(c.who)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	found := all.of[id]
+	if found == nil {
+		origin := c.who.Origin()
+		all.closeIdle(origin)
+		if all.closed || !all.places.Take(origin) {
+			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
+		}
+		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
+		// measured from the record's timestamp, and so would reject records with old timestamps.
+		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
+			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), batchLimit(c.who.Context))...)
+		if err != nil {
+			all.places.Add(origin, -1)
+			return nil, nil, err
+		}
+		found = &client{Client: created, origin: origin}
+		all.of[id] = found
+	}
+	found.users++
+	return found.Client, func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		found.users--
+		found.used = time.Now()
+	}, nil
+}
+
+// closeIdle runs before a client is created for an origin. It closes the clients that have been unused for longer than
+// idleClient, and unused clients of that origin for as long as it has no room. The caller holds the lock.
+func (c *clients) closeIdle(origin auth.Origin) {
+	for id, cl := range c.of {
+		isInTheWay := cl.origin == origin && !c.places.HasRoom(origin, 1)
+		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
+			c.remove(id)
+		}
+	}
+}
+
+func (c *clients) remove(id identity) {
+	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
+	c.places.Add(c.of[id].origin, -1)
+	delete(c.of, id)
+}
+
+func (c *clients) closeAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for id := range c.of {
+		c.remove(id)
+	}
+}
+
+// partitioner chooses the partition of a record that names none, as Java's producer does.
+type partitioner struct{}
+
+// ForTopic implements [kgo.Partitioner].
+func (partitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	return topicPartitioner{kgo.StickyKeyPartitioner(nil).ForTopic(topic)}
+}
+
+type topicPartitioner struct{ kgo.TopicPartitioner }
+
+// RequiresConsistency implements [kgo.TopicPartitioner].
+func (p topicPartitioner) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition >= 0 || p.TopicPartitioner.RequiresConsistency(r)
+}
+
+// Partition implements [kgo.TopicPartitioner].
+func (p topicPartitioner) Partition(r *kgo.Record, n int) int {
+	if r.Partition >= 0 {
+		return int(r.Partition)
+	}
+	return p.TopicPartitioner.Partition(r, n)
+}
+
+// OnNewBatch implements [kgo.TopicPartitionerOnNewBatch]: records without a key change their partition with each batch.
+func (p topicPartitioner) OnNewBatch() {
+	if inner, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
+		inner.OnNewBatch()
+	}
+}

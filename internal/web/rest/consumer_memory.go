@@ -1,0 +1,151 @@
+package rest
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+)
+
+const (
+	// Each consumer instance may hold ownMemory bytes of records. Anything above that is charged to a pool of sharedMemory
+	// bytes that the instances of one principal share; see package places.
+	ownMemory    = 4 << 20
+	sharedMemory = 256 << 20
+)
+
+// memory counts the bytes of records that all instances hold.
+type memory struct {
+	mu     sync.Mutex                // guards the accounts too
+	shared limit.Places[auth.Origin] // bytes in use by request.Caller.Origin
+}
+
+// account tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
+// the records of its last fetch, and the instance holds those of its last poll. A record keeps its whole batch and the
+// fetch response alive, so their full size is counted.
+//
+// If there is no memory to decompress a batch, it is left for a later fetch. Uncompressed batches cannot be refused in this
+// way, and if records that the client has already read were dropped, the consumer could skip them. So if those exceed the
+// limit, the instance is closed, and its group resumes at the committed offsets.
+type account struct {
+	all   *memory
+	owner auth.Origin
+	end   func() // ends the instance; it is called at most once, in a goroutine of its own
+
+	// Guarded by all.mu.
+	fetched int // bytes of the last fetch
+	peak    int // size of the largest fetch whose records the next poll may return
+	polled  int // size of the fetch whose records the instance holds
+	charged int // bytes currently charged to all.shared
+	isOver  bool
+	closed  bool
+
+	decompressed atomic.Int64 // bytes decompressed in the last fetch
+
+	// Used only by the goroutine that reads the batches of the fetch.
+	isPaid  bool         // Decompress has already charged for the current batch's records
+	records []kgo.Record // the records of the current batch
+}
+
+// take counts n more bytes of the fetch if there is room for them. A negative n gives bytes back.
+func (a *account) take(n int) bool {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	if !a.hasRoomLocked(n) {
+		return false
+	}
+	a.fetched += n
+	a.settleLocked()
+	return true
+}
+
+// keep charges n more bytes to the current fetch. Unlike take it cannot refuse, because the Kafka client allocates them
+// regardless. If there is no room for them, it closes the instance.
+func (a *account) keep(n int) {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	if !a.hasRoomLocked(n) && !a.isOver && !a.closed {
+		a.isOver = true
+		go a.end()
+	}
+	a.fetched += n
+	a.peak = max(a.peak, a.fetched)
+	a.settleLocked()
+}
+
+func (a *account) hasRoomLocked(n int) bool {
+	return a.all.shared.HasRoom(a.owner, a.fetched+a.polled+n-ownMemory-a.charged)
+}
+
+func (a *account) settleLocked() {
+	due := max(0, a.fetched+a.polled-ownMemory)
+	if a.closed {
+		due = 0
+	}
+	a.all.shared.Add(a.owner, due-a.charged)
+	a.charged = due
+}
+
+// hold charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next
+// fetch may have arrived since the poll.
+func (a *account) hold() {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	a.polled, a.peak = a.peak, a.fetched
+	a.settleLocked()
+}
+
+// release notes that the instance has no records left.
+func (a *account) release() {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	a.polled = 0
+	a.settleLocked()
+}
+
+// close releases all of the account's memory. It is called after the client has been closed.
+func (a *account) close() {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	a.closed = true
+	a.settleLocked()
+}
+
+// OnBrokerRead implements [kgo.HookBrokerRead]. It restarts the byte count for each new fetch, because the client no longer
+// holds the previous one.
+func (a *account) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
+	if key != kmsg.Fetch.Int16() || err != nil {
+		return
+	}
+	a.all.mu.Lock()
+	a.fetched = 0
+	a.all.mu.Unlock()
+	a.decompressed.Store(0)
+	a.keep(size)
+}
+
+// GetRecords implements [kgo.PoolRecords], to learn how many records a batch has. It does not actually reuse memory.
+func (a *account) GetRecords(n int) []kgo.Record {
+	if !a.isPaid {
+		a.keep(n * recordMemory)
+	}
+	a.records = make([]kgo.Record, n)
+	return a.records
+}
+
+// PutRecords implements [kgo.PoolRecords].
+func (*account) PutRecords([]kgo.Record) {}
+
+// OnFetchBatchRead implements [kgo.HookFetchBatchRead]. It drops the headers, which this API does not return. They can use
+// a lot of memory, because an encoded header can be as small as two bytes.
+func (a *account) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
+	for i := range a.records {
+		a.records[i].Headers = nil
+	}
+	a.records, a.isPaid = nil, false
+}

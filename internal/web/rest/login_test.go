@@ -1,0 +1,35 @@
+package rest_test
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// All requests of the test use one connection, which remembers its login.
+func TestOpenConnectionRefusesDeletedUser(t *testing.T) {
+	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=d]",
+		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+		"connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	dora := caller{t, "http://" + b.Address("HTTP"), "dora", "d"}
+	dora.do("GET", "/topics", jsonV2, "", 200, "[]")
+	results, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
+	if err != nil || results[0].Err != nil {
+		t.Fatal(err, results)
+	}
+	dora.do("GET", "/topics", jsonV2, "", 401, "wrong")
+}
+
+func TestUsersOfRestrictedListenerNeedTheSetting(t *testing.T) {
+	const module = "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+	options := []string{"listeners=CLIENTS://127.0.0.1:0,BROKERS://127.0.0.1:0", "listener.security.protocol.map=CLIENTS:PLAINTEXT,BROKERS:SASL_PLAINTEXT",
+		"inter.broker.listener.name=BROKERS", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		"listener.name.brokers." + module + `username="broker" password="b" user_broker="b";`,
+		"barnabas.http.listeners=HTTP://127.0.0.1:0", "listener.name.http.barnabas.sasl.anonymous.enable=true"}
+	b := brokertest.Start(t, options...)
+	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 401, "does not accept")
+	b = brokertest.Start(t, append(options, "barnabas.http.login.listener=brokers")...)
+	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 200, "[]")
+}

@@ -1,0 +1,295 @@
+package web
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+const (
+	headerTimeout  = 10 * time.Second
+	readTimeout    = 30 * time.Second // time limit for reading a whole request
+	writeTimeout   = 60 * time.Second // counted from the end of the request header
+	idleTimeout    = 5 * time.Minute
+	maxHeaderBytes = 16 << 10
+
+	// Limits that apply when only one client uses the listener. A reserve of the same size is kept for other clients; see
+	// package places. Connections are counted by network, and requests by principal once the client has logged in.
+	maxConnections = 256
+	maxRequests    = 32
+)
+
+// MaxFiles is the largest number of file descriptors that the connections of one listener take.
+const MaxFiles = 2 * maxConnections
+
+// Options of a Server. All but Passwords, Tokens and Site are required.
+type Options struct {
+	Context   *request.Context
+	Listener  config.Listener     // HTTP or HTTPS
+	Security  *security.Listener  // for the listener's certificates and the principals of clients that have not logged in
+	Passwords *security.Passwords // nil if no client can log in with a password
+	Tokens    *security.Bearer    // nil if no client can log in with an access token
+	Anonymous bool                // clients need not log in
+	Handler   http.Handler        // serves authenticated requests; see CallerOf
+	Site      *Site               // for people with browsers; nil for programs
+}
+
+// Server is one open listener.
+type Server struct {
+	opts        Options
+	listener    net.Listener
+	server      *http.Server
+	connections atomic.Uint64 // number accepted so far; the source of connection ids
+	digestKey   [32]byte      // key for digests of passwords, so that they are useless outside this process
+
+	sessions sessions // the browser sessions; used only with a Site
+	guesses  guesses
+
+	mu       sync.Mutex
+	open     limit.Places[netip.Addr]  // connections, by auth.NetworkOf
+	requests limit.Places[auth.Origin] // requests in progress, by request.Caller.Origin
+	logins   limit.Places[auth.Origin] // requests in progress whose principal is not known yet, by network
+}
+
+// Listen opens the listener. Clients are served when Serve is called.
+func Listen(ctx context.Context, opts Options) (*Server, error) {
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(opts.Listener.Host, strconv.Itoa(opts.Listener.Port)))
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{opts: opts, listener: l}
+	rand.Read(s.digestKey[:])
+	s.open.Most, s.requests.Most, s.logins.Most = maxConnections, maxRequests, maxRequests
+	serve := s.serve
+	if opts.Site != nil {
+		serve = s.serveSite
+	}
+	s.server = &http.Server{
+		Handler:           withStrictTransport(serve),
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       readTimeout,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ConnContext:       s.withConnection,
+		TLSNextProto:      map[string]func(*http.Server, *tls.Conn, http.Handler){}, // HTTP/1.1 alone: a connection has one request at a time
+		ErrorLog:          slog.NewLogLogger(opts.Context.Logger.Handler(), slog.LevelDebug),
+	}
+	return s, nil
+}
+
+// withStrictTransport adds the header of HSTS (RFC 6797) to responses over TLS. A browser applies it to all ports of the
+// host, so localhost does not get it: other programs serve plain HTTP there.
+func withStrictTransport(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil && !strings.EqualFold(r.TLS.ServerName, "localhost") {
+			w.Header().Set("Strict-Transport-Security", "max-age=31536000")
+		}
+		serve(w, r)
+	}
+}
+
+// Address returns the address that the listener is bound to.
+func (s *Server) Address() string { return s.listener.Addr().String() }
+
+// Name returns HTTP or HTTPS.
+func (s *Server) Name() string { return s.opts.Listener.Name }
+
+// Security returns the listener's certificates and rules.
+func (s *Server) Security() *security.Listener { return s.opts.Security }
+
+// Open returns the number of open connections.
+func (s *Server) Open() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open.Taken()
+}
+
+// Serve serves clients until Close, in the background.
+func (s *Server) Serve() {
+	var l net.Listener = limited{s.listener, s}
+	if c := s.opts.Security.TLS(); c != nil {
+		l = newHandshakes(c, s.Name()).listener(l)
+	}
+	go func() {
+		if err := s.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			s.opts.Context.Logger.Error("a listener failed", "listener", s.Name(), "err", err)
+		}
+	}()
+}
+
+// Close closes the listener. Requests in progress may continue until ctx is done.
+func (s *Server) Close(ctx context.Context) {
+	if s.server.Shutdown(ctx) != nil {
+		s.server.Close()
+	}
+	s.listener.Close() // Shutdown closes the listener only if Serve has been called
+}
+
+// limited is a listener that immediately closes connections that exceed the connection limit.
+type limited struct {
+	net.Listener
+	s *Server
+}
+
+// Accept implements net.Listener.
+func (l limited) Accept() (net.Conn, error) {
+	for {
+		nc, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		from := auth.NetworkOf(addressOf(nc.RemoteAddr()))
+		l.s.mu.Lock()
+		ok := l.s.open.Take(from)
+		l.s.mu.Unlock()
+		if ok {
+			return &counted{Conn: nc, s: l.s, from: from}, nil
+		}
+		nc.Close()
+	}
+}
+
+// counted is a connection that counts against the connection limit until it is closed.
+type counted struct {
+	net.Conn
+	s      *Server
+	from   netip.Addr
+	closed atomic.Bool
+}
+
+// Close implements net.Conn.
+func (c *counted) Close() error {
+	if !c.closed.Swap(true) {
+		c.s.mu.Lock()
+		c.s.open.Add(c.from, -1)
+		c.s.mu.Unlock()
+	}
+	return c.Conn.Close()
+}
+
+func addressOf(a net.Addr) netip.Addr {
+	if tcp, ok := a.(*net.TCPAddr); ok {
+		return tcp.AddrPort().Addr().Unmap()
+	}
+	return netip.Addr{}
+}
+
+// connection is the state of one connection. HTTP/1.1 has one request at a time on it, so no lock is needed.
+type connection struct {
+	id      uint64
+	peer    netip.Addr // the other end of the socket
+	address netip.Addr // the client of the current request: peer, or the address that a trusted proxy has forwarded
+	login   login
+}
+
+// origin identifies the client of the current request before its login.
+func (c *connection) origin() auth.Origin { return auth.Origin{Address: auth.NetworkOf(c.address)} }
+
+type (
+	connectionKey struct{}
+	callerKey     struct{}
+)
+
+func (s *Server) withConnection(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr())})
+}
+
+// CallerOf returns the caller of a request that a Server has passed on.
+func CallerOf(r *http.Request) *request.Caller {
+	return r.Context().Value(callerKey{}).(*request.Caller)
+}
+
+// serve checks what applies to every request: its origin, the number of requests in progress, and authentication. Then
+// it calls the handler.
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if isFromOtherSite(r) {
+		Refuse(w, http.StatusForbidden, "cross-site requests are not allowed")
+		return
+	}
+	c := r.Context().Value(connectionKey{}).(*connection)
+	if f := s.locate(r, c); f != nil {
+		f.write(w)
+		return
+	}
+	who := s.authenticate(w, r, c)
+	if who == nil {
+		return
+	}
+	end, ok := s.begin(&s.requests, who.Origin())
+	if !ok {
+		errTooMany.write(w)
+		return
+	}
+	defer end()
+	if err := handle(s.opts.Handler, w, WithCaller(r, who)); err != nil {
+		s.opts.Context.Logger.Error("a request over HTTP failed", "method", r.Method, "err", err)
+		Refuse(w, http.StatusInternalServerError, "the request failed; the broker's log says why")
+	}
+}
+
+var errTooMany = &refusal{http.StatusServiceUnavailable, "too many concurrent requests", true}
+
+// begin counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
+func (s *Server) begin(table *limit.Places[auth.Origin], from auth.Origin) (end func(), ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !table.Take(from) {
+		return nil, false
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		table.Add(from, -1)
+	}, true
+}
+
+func (s *Server) newCaller(r *http.Request, c *connection, who auth.Principal) *request.Caller {
+	return &request.Caller{Context: s.opts.Context, Principal: who, Host: c.address, Listener: s.Name(), Connection: c.id, API: r.Method}
+}
+
+// WithCaller returns a copy of a request for which CallerOf returns who.
+func WithCaller(r *http.Request, who *request.Caller) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), callerKey{}, who))
+}
+
+// handle calls the handler and returns a panic as an error, because one request must not end the broker.
+func handle(h http.Handler, w http.ResponseWriter, r *http.Request) (err error) {
+	defer fault.Recover(&err)
+	h.ServeHTTP(w, r)
+	return nil
+}
+
+// Refuse answers a request with an error in the JSON format of Confluent's APIs.
+func Refuse(w http.ResponseWriter, status int, message string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(struct {
+		Code    int    `json:"error_code"`
+		Message string `json:"message"`
+	}{status, message})
+}
+
+func peerOf(s *Server, c *connection, r *http.Request) auth.Peer {
+	return auth.Peer{Listener: s.Name(), Address: c.address, TLS: r.TLS != nil, Gone: func() bool { return r.Context().Err() != nil }}
+}

@@ -1,0 +1,113 @@
+package schemas
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+)
+
+var (
+	withPeers = flag.Bool("peers", false, "run the tests that install clients")
+	karapace  = flag.String("karapace", "", "a Python that can import Karapace; see install-karapace.sh")
+)
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openCache(t *testing.T) *peers.Cache {
+	cache, err := peers.OpenCache(os.Stderr)
+	check(t, err)
+	return cache
+}
+
+func freePort(t *testing.T) int {
+	ports, err := peers.FreePorts(1)
+	check(t, err)
+	return ports[0]
+}
+
+func urlOf(port int) string { return fmt.Sprint("http://127.0.0.1:", port) }
+
+// broker is a process of Barnabas with an HTTP listener, and a Kafka client that may do everything.
+type broker struct {
+	*peers.Broker
+	port   int
+	client *kgo.Client
+}
+
+// startBroker starts a broker. If it is secured, the users bob and carl log in by HTTP, and have no rights yet.
+func startBroker(t *testing.T, secured bool) *broker {
+	b := &broker{port: freePort(t)}
+	options := peers.BrokerOptions{Dir: t.TempDir(), Config: map[string]string{"barnabas.http.listeners": strings.ToUpper(urlOf(b.port))}}
+	if secured {
+		options.SASLPort = peers.AnyPort
+		options.Config["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+		options.Config["super.users"] = "User:ANONYMOUS"
+		options.Config["barnabas.scram.users"] = "SCRAM-SHA-256=[name=bob,password=bob-secret];SCRAM-SHA-256=[name=carl,password=carl-secret]"
+	}
+	var err error
+	b.Broker, err = openCache(t).StartBroker(peers.Barnabas, options)
+	check(t, err)
+	t.Cleanup(func() { b.Close() })
+	b.client, err = kgo.NewClient(kgo.SeedBrokers(b.Addr))
+	check(t, err)
+	t.Cleanup(b.client.Close)
+	await(t, func() error { return b.client.Ping(t.Context()) })
+	return b
+}
+
+func (b *broker) createTopic(t *testing.T, name string, partitions int32, configs map[string]*string) {
+	_, err := kadm.NewClient(b.client).CreateTopic(t.Context(), partitions, 1, configs, name)
+	check(t, err)
+}
+
+func registryAt(t *testing.T, port int, opts ...sr.ClientOpt) *sr.Client {
+	c, err := sr.NewClient(append(opts, sr.URLs(urlOf(port)))...)
+	check(t, err)
+	return c
+}
+
+// await repeats f until it succeeds.
+func await(t *testing.T, f func() error) {
+	t.Helper()
+	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		if err := f(); err == nil || time.Now().After(deadline) {
+			check(t, err)
+			return
+		}
+	}
+}
+
+// run returns the lines that a program prints.
+func run(t *testing.T, in io.Reader, env string, args ...string) []string {
+	t.Helper()
+	var messages strings.Builder
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), strings.Fields(env)...), in, &messages
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", args[0], err, &messages)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+func java(t *testing.T, args ...string) []string {
+	classPath, err := openCache(t).JavaSchemaClient("tests/compat/schemas/testdata/Schemas.java")
+	check(t, err)
+	return append(append(append([]string{"java"}, peers.ToolJVM...), "-cp", classPath, "Schemas"), args...)
+}

@@ -1,0 +1,269 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+)
+
+// apacheVersion is the Apache Kafka whose integration tests run.
+const apacheVersion = "4.4.0"
+
+const (
+	apacheLanes    = 2                // JVMs that run tests at the same time
+	apacheBatch    = 10               // classes that one JVM runs: its start takes longer than many of them
+	apachePatience = 10 * time.Minute // without a test that begins or ends
+)
+
+// installApacheTests fetches Apache's tests and compiles what lies in the folder apache-kafka. Its part report prints what became of each
+// test. Its part java replaces the classes by which the tests start brokers in their own JVM: it starts processes of Barnabas.
+// path of the program is the class path without that part, and dir is that part.
+func installApacheTests(c *peers.Cache) (p program, err error) {
+	if err := c.Kerberos(); err != nil {
+		return p, err
+	}
+	libs, err := c.ApacheTests(apacheVersion)
+	if err != nil {
+		return p, err
+	}
+	report, err := c.JavaClasses("kafka-tests-report", "tests/compat/suites/apache-kafka/report", libs)
+	if err != nil {
+		return p, err
+	}
+	p.dir, err = c.JavaClasses("kafka-tests-barnabas", "tests/compat/suites/apache-kafka/java", libs)
+	p.path = report + ":" + filepath.Join(libs, "*")
+	return p, err
+}
+
+// runApacheTests runs the classes, or those of the sample. What failed and is not listed runs a second time, alone, because many tests
+// wait only some seconds for what they expect.
+func runApacheTests(j *job) ([]result, error) {
+	if j.kind.IsApache() && j.kind.Version() != apacheVersion {
+		return nil, fmt.Errorf("the tests are those of Apache Kafka %s and start its broker only", apacheVersion)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	classes := apacheClasses
+	if j.short {
+		classes = apacheSample
+	}
+	classes = slices.DeleteFunc(slices.Clone(classes), func(class string) bool {
+		name := simpleName(class)
+		return !j.wanted.MatchString(name) && !strings.Contains(j.wanted.String(), name)
+	})
+	maps.DeleteFunc(j.skip, func(test string, _ bool) bool { // so that the rest is not shown as left out
+		class, _, _ := strings.Cut(test, ".")
+		return !slices.ContainsFunc(classes, func(c string) bool { return simpleName(c) == class })
+	})
+	classes = slices.DeleteFunc(classes, func(class string) bool { return j.skip[simpleName(class)] })
+	var (
+		lanes   sync.WaitGroup
+		mu      sync.Mutex
+		results []result
+		failure error
+	)
+	queue := make(chan []string, len(classes))
+	for some := range slices.Chunk(classes, apacheBatch) {
+		queue <- some
+	}
+	close(queue)
+	for lane := range apacheLanes {
+		lanes.Go(func() {
+			for some := range queue {
+				found, err := j.junit(ctx, lane, simpleName(some[0]), j.wanted.String(), some)
+				mu.Lock()
+				results, failure = append(results, found...), errors.Join(failure, err)
+				mu.Unlock()
+			}
+		})
+	}
+	lanes.Wait()
+	if failure != nil {
+		return nil, failure
+	}
+	return results, j.runApacheTestsAgain(ctx, results)
+}
+
+func (j *job) runApacheTestsAgain(ctx context.Context, results []result) error {
+	for i := range results {
+		r := &results[i]
+		class, _, isMethod := strings.Cut(r.name, ".")
+		if _, listed := j.list[r.name]; listed || r.status != failed || !isMethod {
+			continue
+		}
+		full := apacheClasses[slices.IndexFunc(apacheClasses, func(c string) bool { return simpleName(c) == class })]
+		again, err := j.junit(ctx, 0, r.name+"-again", exactly([]string{regexp.QuoteMeta(r.name)}), []string{full})
+		if err != nil {
+			return err
+		}
+		if len(again) == 1 && again[0].status == passed {
+			r.status, r.failures, r.reason = passed, nil, "the second time, alone; the first time: "+r.reason
+		}
+	}
+	return nil
+}
+
+func simpleName(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
+
+// junit runs the wanted tests of some classes in a JVM, whose logs get a folder of this name.
+func (j *job) junit(ctx context.Context, lane int, name, wanted string, classes []string) ([]result, error) {
+	dir := filepath.Join(j.dir, name)
+	if err := os.MkdirAll(filepath.Join(dir, "tmp"), 0o755); err != nil {
+		return nil, err
+	}
+	log, err := os.Create(filepath.Join(dir, "output"))
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	var skip []string
+	for name := range j.skip {
+		skip = append(skip, name)
+	}
+	report := filepath.Join(dir, "report")
+	args := []string{"-Xmx1500m", "-Xss4m", "-XX:+UseParallelGC", "-XX:TieredStopAtLevel=1",
+		"-Djava.io.tmpdir=" + filepath.Join(dir, "tmp"),
+		"-Dbarnabas.report=" + report, "-Dbarnabas.run=" + wanted, "-Dbarnabas.skip=" + strings.Join(skip, ","),
+		"--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED"}
+	for _, p := range []string{"io", "lang", "net", "nio", "text", "time", "util", "util.concurrent", "util.regex", "util.stream"} {
+		args = append(args, "--add-opens=java.base/java."+p+"=ALL-UNNAMED")
+	}
+	classPath := j.program.path
+	if !j.kind.IsApache() {
+		program, err := j.cache.Barnabas()
+		if err != nil {
+			return nil, err
+		}
+		classPath = j.program.dir + ":" + classPath
+		args = append(args, "-Dbarnabas.program="+program, "-Dbarnabas.logs="+filepath.Join(dir, "nodes"), fmt.Sprint("-Dbarnabas.ports=", 20000+lane*5000))
+	}
+	args = append(args, "-cp", classPath, "org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner", "--disable-ansi-colors", "--details=none",
+		"--config=junit.jupiter.extensions.autodetection.enabled=true",
+		"--config=junit.jupiter.execution.timeout.mode=disabled") // a busy machine needs more than the minute that many tests have
+	for _, class := range classes {
+		args = append(args, "--select-class="+class)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go endWhenSilent(ctx, cancel, report)
+	cmd := exec.CommandContext(ctx, "java", args...)
+	cmd.Dir = dir
+	cmd.Stdout, cmd.Stderr = log, log
+	// A JVM that gets SIGTERM stops its brokers. They belong to its process group, which is killed in the end in any case.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	var exit *exec.ExitError
+	if err := cmd.Run(); err != nil && !errors.As(err, &exit) {
+		return nil, err
+	}
+	syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+	results, err := parseReport(report, j.kind.IsApache())
+	if err != nil || len(results) == 0 && exit != nil && exit.ExitCode() != 1 {
+		return nil, fmt.Errorf("no report of %s (%v), see %s", name, errors.Join(err, exit), log.Name())
+	}
+	return results, os.RemoveAll(filepath.Join(dir, "tmp"))
+}
+
+// endWhenSilent calls end when nothing was written to a file for longer than the patience.
+func endWhenSilent(ctx context.Context, end func(), path string) {
+	written := time.Now()
+	for size := int64(0); time.Since(written) < apachePatience; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+		if info, err := os.Stat(path); err == nil && info.Size() != size {
+			size, written = info.Size(), time.Now()
+		}
+	}
+	end()
+}
+
+// parseReport reads what the class Report wrote: one result for each method. A test that did not run to its end has failed, and so has one
+// that was skipped, unless skips are allowed: on Barnabas the list has a reason for each.
+func parseReport(path string, allowSkips bool) ([]result, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	type state struct {
+		result
+		open map[string]bool // runs that began and have not ended
+		ran  bool
+	}
+	var order []string
+	states := map[string]*state{}
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, 64<<20)
+	for lines.Scan() {
+		fields := strings.SplitN(lines.Text(), "\t", 4)
+		if len(fields) < 4 {
+			continue // cut off as the JVM was killed
+		}
+		what, run, reason := fields[0], fields[1], fields[3]
+		name, _, _ := strings.Cut(run, "/")
+		s := states[name]
+		if s == nil {
+			s = &state{result: result{name: name, status: passed}, open: map[string]bool{}}
+			states[name], order = s, append(order, name)
+		}
+		if what == "planned" {
+			continue
+		}
+		s.ran = true
+		if what == "begun" {
+			s.open[run] = true
+			continue
+		}
+		delete(s.open, run)
+		took, _ := time.ParseDuration(fields[2] + "ms")
+		s.duration += took
+		switch {
+		case what == "skipped" && allowSkips:
+			if s.status == passed {
+				s.status, s.reason = skipped, reason
+			}
+		case what != "passed":
+			if what == "skipped" {
+				reason = "skipped: " + reason
+			}
+			if s.status != failed {
+				s.status, s.reason = failed, reason
+			}
+			if run != name {
+				s.failures = append(s.failures, run)
+			}
+		}
+	}
+	var results []result
+	for _, name := range order {
+		s := states[name]
+		class, _, _ := strings.Cut(name, ".")
+		if !s.ran && states[class] != nil {
+			continue // the whole class was skipped or failed, which has its own line
+		}
+		if !s.ran {
+			s.status, s.reason = failed, "did not run"
+		} else if len(s.open) > 0 {
+			s.status, s.reason = failed, "began and did not end"
+		}
+		results = append(results, s.result)
+	}
+	return results, lines.Err()
+}

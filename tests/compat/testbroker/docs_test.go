@@ -1,0 +1,170 @@
+package testbroker_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// example is what the page on testing shows for one language.
+type example struct {
+	files   map[string]string
+	changes map[string]string // files after the change that makes the test pass
+	setup   string            // commands that build and install our package
+	command string            // runs the test
+	fails   string            // what the failing test prints
+}
+
+var failure = regexp.MustCompile("`([^`]+)` fails: `([^`]+)`")
+
+// exampleOf reads the section of a language. The word behind the language of a block is the file's name; "sh setup" marks the commands
+// that install our package.
+func exampleOf(t *testing.T, title string) example {
+	t.Helper()
+	document, err := os.ReadFile("../../../docs/testing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, ok := strings.Cut(string(document), "\n## "+title+"\n")
+	if !ok {
+		t.Fatalf("docs/testing.md has no section %s", title)
+	}
+	section, _, _ = strings.Cut(section, "\n## ")
+	e := example{files: map[string]string{}, changes: map[string]string{}}
+	if m := failure.FindStringSubmatch(section); m != nil {
+		e.command, e.fails = m[1], m[2]
+	}
+	for i, block := range strings.Split(section, "```") {
+		first, content, _ := strings.Cut(block, "\n")
+		kind, name, named := strings.Cut(first, " ")
+		if i%2 == 0 || !named {
+			continue
+		}
+		if kind == "sh" {
+			e.setup = content
+			continue
+		}
+		if kind != "diff" {
+			e.files[name] = content
+			continue
+		}
+		lines := strings.SplitN(content, "\n", 3)
+		before, after := strings.TrimPrefix(lines[0], "-"), strings.TrimPrefix(lines[1], "+")
+		e.changes[name] = strings.Replace(e.files[name], before, after, 1)
+		if e.changes[name] == e.files[name] {
+			t.Errorf("the change of %s changes nothing", name)
+		}
+	}
+	if len(e.files) < 2 || len(e.changes) != 1 || e.fails == "" {
+		t.Fatalf("section %s has %d files, %d changes and the failure %q", title, len(e.files), len(e.changes), e.fails)
+	}
+	return e
+}
+
+// run runs the example's test, which fails as the page says, changes the application, and runs the test again. It returns the output of the failure.
+func (e example) run(t *testing.T, env []string) string {
+	t.Helper()
+	dir := t.TempDir()
+	write(t, dir, e.files)
+	failed, err := shell(t, dir, env, e.command)
+	if err == nil || !strings.Contains(failed, e.fails) {
+		t.Fatalf("the test does not fail with %q: %v\n%s", e.fails, err, failed)
+	}
+	write(t, dir, e.changes)
+	out, err := shell(t, dir, env, e.command)
+	if err != nil {
+		t.Fatalf("the test does not pass after the change: %v\n%s", err, out)
+	}
+	if strings.Contains(out, requestsHeading) {
+		t.Errorf("a test that passes prints requests:\n%s", out)
+	}
+	return failed
+}
+
+const requestsHeading = "Requests to the broker"
+
+// cutProduce is the line of the request to which the rule of the examples applies.
+var cutProduce = regexp.MustCompile(`client ".*" to broker 1: Produce v\d+ \{.*\} \| rule 1 \|`)
+
+func checkRequestsArePrinted(t *testing.T, output string) {
+	t.Helper()
+	if !strings.Contains(output, requestsHeading) || !cutProduce.MatchString(output) {
+		t.Errorf("the test that fails does not print the requests:\n%s", output)
+	}
+}
+
+func TestGoExampleOfTestingRuns(t *testing.T) {
+	t.Parallel()
+	e := exampleOf(t, "Go")
+	repository, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	mod, err := os.ReadFile("../../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum, err := os.ReadFile("../../../go.sum")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const module = "github.com/barnabas-broker/barnabas"
+	e.files["go.sum"] = string(sum)
+	e.files["go.mod"] = strings.Replace(string(mod), "module "+module, "module example.com/orders", 1) +
+		fmt.Sprintf("\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, repository)
+	checkRequestsArePrinted(t, e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off"}))
+}
+
+func TestPythonExampleOfTestingRuns(t *testing.T) {
+	t.Parallel()
+	checkRequestsArePrinted(t, exampleOf(t, "Python").run(t, withWheel(t)))
+}
+
+func TestNodeExampleOfTestingRuns(t *testing.T) {
+	t.Parallel()
+	checkRequestsArePrinted(t, exampleOf(t, "Node.js").run(t, withNPMPackage(t)))
+}
+
+func TestJavaExampleOfTestingRuns(t *testing.T) {
+	t.Parallel()
+	e := exampleOf(t, "Java")
+	e.files["pom.xml"] = strings.Replace(e.files["pom.xml"], "0.0.0-SNAPSHOT", version, 1)
+	checkRequestsArePrinted(t, e.run(t, withJar(t)))
+}
+
+// The last column of the comparison with other test brokers names tests that exist.
+func TestComparisonNamesTests(t *testing.T) {
+	document, err := os.ReadFile("../../../docs/testing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sources []byte
+	for _, pattern := range []string{"../../../brokertest/*_test.go", "../../../internal/web/registry/*_test.go", "../../../cmd/barnabas/*_test.go", "*_test.go", "python/*.py", "java/src/test/java/*.java"} {
+		paths, _ := filepath.Glob(pattern)
+		for _, path := range paths {
+			source, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sources = append(sources, source...)
+		}
+	}
+	_, table, _ := strings.Cut(string(document), "| our test |\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := strings.Split(table, "\n")[1:]
+	if len(rows) == 0 {
+		t.Fatal("docs/testing.md has no comparison")
+	}
+	for _, row := range rows {
+		cells := strings.Split(strings.Trim(row, "| "), " | ")
+		for name := range strings.SplitSeq(cells[len(cells)-1], ", ") {
+			if !bytes.Contains(sources, []byte(" "+strings.Trim(name, "`")+"(")) {
+				t.Errorf("%s: there is no test %s", cells[0], name)
+			}
+		}
+	}
+}

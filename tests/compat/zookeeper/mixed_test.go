@@ -1,0 +1,344 @@
+package zookeeper_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+)
+
+// mixedCluster is brokers of both kinds on one ZooKeeper.
+type mixedCluster struct {
+	*mixed.Cluster
+	zookeeper *peers.ZooKeeper
+}
+
+// startCluster starts the brokers in the order of their ids.
+func startCluster(t *testing.T, config map[string]string, kinds ...peers.Kind) *mixedCluster {
+	t.Helper()
+	tools.Need(t, "java", "mvn")
+	cache, err := peers.OpenCache(io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	zookeeper, err := cache.StartZooKeeper(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(zookeeper.Close)
+	c := &mixedCluster{mixed.New(t), zookeeper}
+	var addresses []string
+	for i, kind := range kinds {
+		id := int32(i + 1)
+		settings := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000", "broker.id": fmt.Sprint(id),
+			"node.id": fmt.Sprint(id), "offsets.topic.replication.factor": fmt.Sprint(min(3, len(kinds))), "auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000"}
+		if !kind.IsApache() {
+			settings["barnabas.admin.listener"] = ""
+		}
+		maps.Copy(settings, config)
+		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Config: settings,
+			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { broker.Close() })
+		c.Brokers[id] = broker
+		addresses = append(addresses, broker.Addr)
+	}
+	c.Connect(addresses...)
+	return c
+}
+
+// A Barnabas serves among Apache's brokers, whose controller directs it: it leads and follows, its partitions move
+// away when it dies or stops, and it follows another controller.
+func TestBrokerAmongApacheBrokers(t *testing.T) {
+	c := startCluster(t, nil, peers.Apache39OverZK, peers.Barnabas, peers.Apache39OverZK)
+	c.CreateTopic("orders", []int32{2, 1, 3}, []int32{1, 2, 3}, []int32{3, 2, 1})
+	for n, leader := range []int32{2, 1, 3} {
+		c.WaitForLeader("orders", int32(n), func(id int32) bool { return id == leader })
+	}
+	c.Produce("orders", 3, "at first")
+	c.CheckRecords("orders")
+
+	// A topic that is deleted and created again is another one.
+	for range 2 {
+		c.CreateTopic("temporary", []int32{2, 1}, []int32{3, 2})
+		err := c.Client.ProduceSync(context.Background(), &kgo.Record{Topic: "temporary", Value: []byte("v")}, &kgo.Record{Topic: "temporary", Partition: 1, Value: []byte("v")}).FirstErr()
+		if err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		c.Client.PurgeTopicsFromClient("temporary")
+		if _, err := c.Admin.DeleteTopics(context.Background(), "temporary"); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitUntil("the logs of ours are deleted", func() bool {
+			left, err := filepath.Glob(filepath.Join(c.Brokers[2].DataDir, "temporary-[01]"))
+			return err == nil && len(left) == 0
+		})
+	}
+
+	c.Brokers[2].Kill()
+	c.WaitForLeader("orders", 0, func(id int32) bool { return id != 2 })
+	c.Produce("orders", 3, "without ours")
+	if err := c.Brokers[2].Start(); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.WaitForISR("orders", 3, 1, 2, 3)
+
+	c.Brokers[1].Kill() // the controller
+	c.WaitForLeader("orders", 1, func(id int32) bool { return id != 1 })
+	c.Produce("orders", 3, "without the controller")
+	if err := c.Brokers[1].Start(); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.WaitForISR("orders", 3, 1, 2, 3)
+	c.CheckRecords("orders")
+
+	if err := c.Brokers[2].Stop(time.Minute); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.WaitForISR("orders", 3, 1, 3)
+	c.Produce("orders", 3, "after ours stopped")
+	c.CheckRecords("orders")
+	log, err := os.ReadFile(c.Brokers[2].LogPath)
+	if err != nil || strings.Contains(string(log), " ERROR ") || strings.Contains(string(log), "without having handed over") {
+		t.Errorf("the log of ours has errors, %v:\n%s", err, log)
+	}
+}
+
+// The controller of Kafka 2.8 sends older requests, and its brokers fetch by topic names. Producer ids come from ZooKeeper.
+func TestBrokerUnderTheControllerOfKafka28(t *testing.T) {
+	c := startCluster(t, nil, peers.Apache28OverZK, peers.Barnabas)
+	c.CreateTopic("orders", []int32{2, 1}, []int32{1, 2})
+	c.Produce("orders", 2, "at first")
+	c.Brokers[2].Kill()
+	if err := c.Brokers[2].Start(); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.WaitForISR("orders", 2, 1, 2)
+	c.Produce("orders", 2, "together again")
+	c.CheckRecords("orders")
+	if err := c.Brokers[2].Stop(time.Minute); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.WaitForISR("orders", 2, 1)
+	c.CheckRecords("orders")
+}
+
+var long = flag.Bool("long", false, "run tests that take minutes too")
+
+// After an upgrade of Apache Kafka an old inter.broker.protocol.version may stay set. Topics then have no ids, until it is raised.
+func TestBrokerAmongTopicsWithoutIDs(t *testing.T) {
+	if !*long {
+		t.Skip("-long is not set")
+	}
+	c := startCluster(t, map[string]string{"inter.broker.protocol.version": "2.7"}, peers.Apache39OverZK, peers.Barnabas, peers.Apache39OverZK)
+	topics := []string{"orders", "bills"}
+	sent := map[string]map[string]bool{"orders": {}, "bills": {}}
+	produce := func(what string) {
+		t.Helper()
+		for _, topic := range topics {
+			c.Sent = sent[topic]
+			c.Produce(topic, 2, what)
+		}
+	}
+	check := func(what string) {
+		t.Helper()
+		produce(what)
+		for _, topic := range topics {
+			c.Sent = sent[topic]
+			c.CheckRecords(topic)
+		}
+	}
+	for _, topic := range topics {
+		c.CreateTopic(topic, []int32{2, 1, 3}, []int32{1, 2, 3})
+	}
+	check("at first")
+	for _, id := range []int32{3, 2} { // ours lets a follower in again, and is let in
+		c.Brokers[id].Kill()
+		for _, topic := range topics {
+			c.WaitForLeader(topic, 0, func(leader int32) bool { return leader != id })
+		}
+		produce(fmt.Sprint("without ", id))
+		if err := c.Brokers[id].Start(); err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		for _, topic := range topics {
+			c.WaitForISR(topic, 2, 1, 2, 3)
+		}
+	}
+	check("together again")
+
+	for _, id := range []int32{3, 1} {
+		if err := c.Brokers[id].Stop(time.Minute); err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		path := filepath.Join(c.Brokers[id].Options.Dir, "server.properties")
+		properties, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		raised := strings.Replace(string(properties), "inter.broker.protocol.version=2.7", "inter.broker.protocol.version=3.9", 1)
+		if err := os.WriteFile(path, []byte(raised), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Brokers[id].Start(); err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		for _, topic := range topics {
+			c.WaitForISR(topic, 2, 1, 2, 3)
+		}
+	}
+	check("with ids")
+	log, err := os.ReadFile(c.Brokers[2].LogPath)
+	if err != nil || strings.Contains(string(log), " ERROR ") {
+		t.Errorf("the log of ours has errors, %v:\n%s", err, log)
+	}
+}
+
+// Three Barnabas brokers on one ZooKeeper choose a controller among themselves, and another when it dies.
+func TestBrokersOfOursOnZooKeeper(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, nil, peers.Barnabas, peers.Barnabas, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
+	c.Produce("orders", 3, "at first")
+	for id := int32(1); id <= 3; id++ { // the first is the controller
+		c.Brokers[id].Kill()
+		c.WaitForLeader("orders", id-1, func(leader int32) bool { return leader != id })
+		c.Produce("orders", 3, fmt.Sprint("without ", id))
+		if err := c.Brokers[id].Start(); err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		c.WaitForISR("orders", 3, 1, 2, 3)
+	}
+	c.CheckRecords("orders")
+	for id := int32(1); id <= 2; id++ {
+		if err := c.Brokers[id].Stop(time.Minute); err != nil {
+			t.Fatal(err, c.Logs())
+		}
+		if id == 1 {
+			c.Produce("orders", 3, "after a stop")
+		}
+	}
+	c.CheckRecords("orders")
+	for id, b := range c.Brokers {
+		log, err := os.ReadFile(b.LogPath)
+		if err != nil || strings.Contains(string(log), " ERROR ") || strings.Contains(string(log), "without having handed over") {
+			t.Errorf("the log of broker %d has errors, %v:\n%s", id, err, log)
+		}
+	}
+}
+
+// Producing and consuming go on while ZooKeeper is away for longer than the sessions last, and a broker can stop. When it is back
+// everything goes on.
+func TestZooKeeperAway(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]string{"zookeeper.session.timeout.ms": "4000"}, peers.Barnabas, peers.Barnabas, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
+	c.Produce("orders", 3, "at first")
+	c.zookeeper.Kill()
+	for began := time.Now(); time.Since(began) < 10*time.Second; {
+		c.Produce("orders", 3, fmt.Sprint("without ZooKeeper, after ", time.Since(began)))
+		time.Sleep(500 * time.Millisecond)
+	}
+	if err := c.Brokers[3].Stop(time.Minute); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	if err := c.zookeeper.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Brokers[3].Start(); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	c.CreateTopic("later", []int32{1, 2, 3})
+	c.WaitForISR("orders", 3, 1, 2, 3)
+	c.Produce("orders", 3, "at last")
+	c.CheckRecords("orders")
+}
+
+// A leader that is paused for longer than its ZooKeeper session, and so is replaced, acknowledges nothing when it wakes up. It is the controller
+// too, and does not disturb the next one.
+func TestPausedLeaderAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]string{"zookeeper.session.timeout.ms": "4000"}, peers.Barnabas, peers.Barnabas, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1, 2, 3})
+	c.Produce("orders", 1, "at first")
+	conn, err := peers.Dial(c.Brokers[1].Addr, "late")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	syscall.Kill(c.Brokers[1].Pid, syscall.SIGSTOP)
+	c.WaitUntil("the broker is paused", func() bool {
+		state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Brokers[1].Pid))
+		return err == nil && strings.Contains(string(state), ") T ")
+	})
+	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("to the paused leader")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := kmsg.NewPtrProduceRequest()
+	request.Version, request.Acks, request.TimeoutMillis = 7, 1, 20_000
+	request.Topics = []kmsg.ProduceRequestTopic{{Topic: "orders", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	if err := conn.Send(request); err != nil {
+		t.Fatal(err)
+	}
+	c.WaitForLeader("orders", 0, func(id int32) bool { return id != 1 })
+	c.Produce("orders", 1, "to its successor")
+	syscall.Kill(c.Brokers[1].Pid, syscall.SIGCONT)
+	response := kmsg.NewPtrProduceResponse()
+	response.SetVersion(7)
+	if err := conn.Receive(response); err == nil && response.Topics[0].Partitions[0].ErrorCode == 0 {
+		t.Errorf("a leader that has been replaced has acknowledged a record\n%s", c.Logs())
+	}
+	c.WaitForISR("orders", 1, 1, 2, 3)
+	c.Produce("orders", 1, "together again")
+	c.CheckRecords("orders")
+}
+
+// Brokers of Kafka 2.8 cannot say whether a partition is in a transaction that they coordinate. Whichever broker coordinates,
+// transactions are written to partitions of both.
+func TestTransactionsWithKafka28(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]string{"transaction.state.log.replication.factor": "2"}, peers.Apache28OverZK, peers.Barnabas)
+	c.CreateTopic("orders", []int32{2, 1}, []int32{1, 2})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for i := range 6 {
+		producer, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr, c.Brokers[2].Addr), kgo.TransactionalID(fmt.Sprint("tx-", i)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer producer.Close()
+		if err := producer.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		for p := range int32(2) {
+			value := fmt.Sprintf("transaction %d, partition %d", i, p)
+			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: p, Value: []byte(value)}).FirstErr(); err != nil {
+				t.Fatalf("%s: %v\n%s", value, err, c.Logs())
+			}
+			c.Sent[value] = true
+		}
+		if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+			t.Fatalf("transaction %d: %v\n%s", i, err, c.Logs())
+		}
+	}
+	c.CheckRecords("orders")
+}

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// folders are the parts of findings/ in the order of the page, with what each is about.
+var folders = []struct{ name, about string }{
+	{"kafka", "Clients, Kafka Connect and connectors, Kafka Streams, schema registries, stream processors, and tools for Kafka"},
+	{"formats", "Avro, Protobuf, Parquet, JSON, JSON Schema, XML, CBOR, Smile, configuration files, and what converts between them"},
+	{"data", "Values of banks, hospitals, vehicles, buildings, meters and networks; calendars, units, and copies of objects"},
+}
+
+const intro = `# Findings
+
+Each script shows that other software does something surprising with valid input, without Barnabas. None of it is a fault of Barnabas.
+Run one by its name, such as ` + "`findings/kafka/kcat-waits-for-a-full-buffer.sh`" + `. It installs fixed versions in a temporary folder and removes them at the end.
+It exits with 0 if the software still behaves so. If not, it fails and says that this has changed.
+The comment at the start of a script has the details, the tools that it needs, and often a way to avoid the surprise.
+The tables are made of these comments by ` + "`go run ./tests/docs/findings`" + `.
+`
+
+// A finding is what the head of a script says.
+type finding struct {
+	file     string // its name in the folder
+	product  string // with its version
+	surprise string // in one sentence
+}
+
+// maxSurprise is how many characters a surprise may have, so that the tables stay readable.
+const maxSurprise = 110
+
+// version matches versions such as 1.7.1, 2.0.0b7 and SRU2025-10.3.19.
+var version = regexp.MustCompile(`[0-9]+(\.[0-9A-Za-z-]+)+`)
+
+// parse reads the head of a script, the comment at its start:
+//
+//	#!/usr/bin/env bash
+//	# <product> <version>.
+//	# Surprise: <one sentence>.
+//	#
+//	# <what happens, what was expected, what is seen, what the script needs>
+//
+// It returns an error if a part is missing, or if the rest of the script does not name each
+// version of the head: it would then install whichever version is the newest.
+func parse(file string, script []byte) (finding, error) {
+	var head []string
+	rest := string(script)
+	for strings.HasPrefix(rest, "#") {
+		line, after, _ := strings.Cut(rest, "\n")
+		head, rest = append(head, line), after
+	}
+	if len(head) < 5 || head[0] != "#!/usr/bin/env bash" || head[3] != "#" {
+		return finding{}, fmt.Errorf("the head is not: #!/usr/bin/env bash, product, surprise, an empty comment, description")
+	}
+	product, okProduct := sentence(head[1], "# ")
+	surprise, okSurprise := sentence(head[2], "# Surprise: ")
+	if !okProduct || !okSurprise {
+		return finding{}, fmt.Errorf("lines 2 and 3 are not %q and %q", "# <product> <version>.", "# Surprise: <sentence>.")
+	}
+	if n := utf8.RuneCountInString(surprise); n > maxSurprise {
+		return finding{}, fmt.Errorf("the surprise has %d characters, more than %d", n, maxSurprise)
+	}
+	for _, start := range []string{"# Guessed before", "# Seen: ", "# Needs "} {
+		if !slices.ContainsFunc(head, func(line string) bool { return strings.HasPrefix(line, start) }) {
+			return finding{}, fmt.Errorf("no line of the head starts with %q", start)
+		}
+	}
+	versions := version.FindAllString(product, -1)
+	if len(versions) == 0 {
+		return finding{}, fmt.Errorf("line 2 has no version: %s", product)
+	}
+	for _, v := range versions {
+		if !strings.Contains(rest, v) {
+			return finding{}, fmt.Errorf("line 2 names version %s, and the script does not install it", v)
+		}
+	}
+	return finding{file, strings.TrimSuffix(product, "."), surprise}, nil
+}
+
+// sentence returns what follows start in a line of the head, if that ends with a period.
+func sentence(line, start string) (string, bool) {
+	text, ok := strings.CutPrefix(line, start)
+	return text, ok && len(text) > 1 && strings.HasSuffix(text, ".")
+}
+
+// readme returns findings/README.md, made from the scripts in dir. It fails if one has no proper head.
+func readme(dir string) ([]byte, error) {
+	var page bytes.Buffer
+	page.WriteString(intro)
+	for _, folder := range folders {
+		fmt.Fprintf(&page, "\n## %s\n\n%s.\n\n| script | product | surprise |\n|---|---|---|\n", folder.name, folder.about)
+		files, err := os.ReadDir(filepath.Join(dir, folder.name))
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range files {
+			path := filepath.Join(dir, folder.name, file.Name())
+			script, err := os.ReadFile(path)
+			if err != nil {
+				return nil, err
+			}
+			f, err := parse(file.Name(), script)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			fmt.Fprintf(&page, "| [%s](%s/%s) | %s | %s |\n",
+				strings.TrimSuffix(f.file, ".sh"), folder.name, f.file, cell(f.product), cell(f.surprise))
+		}
+	}
+	return page.Bytes(), nil
+}
+
+// cell escapes what Markdown would take for more than text in a table.
+func cell(text string) string {
+	return strings.NewReplacer("|", `\|`, "<", "&lt;", "*", `\*`).Replace(text)
+}

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const dir = "../../../findings"
+
+// TestReadmeListsFindings also holds the heads of all scripts to their form, which readme checks.
+func TestReadmeListsFindings(t *testing.T) {
+	want, err := readme(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile(filepath.Join(dir, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(got, want) {
+		t.Error("findings/README.md is not current: go run ./tests/docs/findings writes it")
+	}
+}
+
+// TestFindingsAreScriptsInFolders finds what the page would leave out, and scripts that cannot be run.
+func TestFindingsAreScriptsInFolders(t *testing.T) {
+	known := map[string]bool{}
+	for _, folder := range folders {
+		known[folder.name] = true
+	}
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		name, _ := filepath.Rel(dir, path)
+		if name == "README.md" {
+			return nil
+		}
+		if !known[filepath.Dir(name)] || !strings.HasSuffix(name, ".sh") {
+			t.Errorf("findings/%s is not a script in one of the folders", filepath.ToSlash(name))
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		if info.Mode().Perm()&0o111 != 0o111 {
+			t.Errorf("findings/%s is not executable", filepath.ToSlash(name))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestTroubleshootingNamesFindings holds the links of docs/troubleshooting.md to the scripts and their versions.
+func TestTroubleshootingNamesFindings(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/troubleshooting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := regexp.MustCompile(`\[([^\]]+)\]\(\.\./findings/([^)]+\.sh)\)`).FindAllSubmatch(page, -1)
+	if len(links) == 0 {
+		t.Error("the page has no link to a script")
+	}
+	for _, link := range links {
+		product, file := string(link[1]), string(link[2])
+		script, err := os.ReadFile(filepath.Join(dir, file))
+		if err != nil {
+			t.Error(err)
+			continue
+		}
+		f, err := parse(file, script)
+		if err != nil {
+			t.Errorf("%s: %v", file, err)
+		} else if !strings.HasPrefix(f.product, product) {
+			t.Errorf("the page has %q where findings/%s has %q", product, file, f.product)
+		}
+	}
+}
+
+func TestHeadsAreChecked(t *testing.T) {
+	const script = `#!/usr/bin/env bash
+# example 1.2.3 (Go).
+# Surprise: One and one are three.
+#
+# This library adds numbers.
+#
+# Guessed before: 2.
+#
+# Seen: 3.
+#
+# Needs Go and the internet.
+set -euo pipefail
+go get example.com/example@v1.2.3
+`
+	if _, err := parse("example.sh", []byte(script)); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ name, old, new string }{
+		{"no product", "# example 1.2.3 (Go).\n", ""},
+		{"no version", " 1.2.3 (Go)", ""},
+		{"another version is installed", "@v1.2.3", "@latest"},
+		{"no surprise", "# Surprise: One and one are three.\n", ""},
+		{"a surprise that is too long", "One", strings.Repeat("One ", 30)},
+		{"a surprise of two lines", "three.", "three\n# or four."},
+		{"nothing seen", "# Seen: 3.\n", ""},
+		{"nothing guessed", "# Guessed before: 2.\n", ""},
+		{"no needs", "# Needs Go and the internet.\n", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if _, err := parse("example.sh", []byte(strings.Replace(script, tt.old, tt.new, 1))); err == nil {
+				t.Error("the head is accepted")
+			}
+		})
+	}
+}

@@ -1,0 +1,183 @@
+// Command load shows what the steps of a walk cost a producer. It writes numbered records with acks=all until its
+// standard input is closed, and then reads them back.
+//
+//	load BOOTSTRAP [CLIENT.properties]
+//
+// It prints one line as soon as it writes. Each line of its input names the step that begins. At the end it prints a
+// line for each step. It fails if a record was refused, lost or is there twice, or if a partition took no records for
+// more than two seconds.
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/clientconf"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	loadTopic      = "load"
+	loadPartitions = 6
+	loadInterval   = 5 * time.Millisecond // between records
+	// maxPause is the longest time for which a planned change may keep a partition from taking records.
+	maxPause = 2 * time.Second
+)
+
+// step is what the producer saw during one step. An answer counts for the step in which it arrives.
+type step struct {
+	name         string
+	acknowledged []int // numbers of records
+	refused      int
+	pause        time.Duration // longest time without an acknowledgement in a partition
+	pauseEnded   time.Time
+}
+
+func main() {
+	flag.Parse()
+	if err := run(flag.Arg(0), flag.Arg(1)); err != nil {
+		fmt.Fprintln(os.Stderr, "load:", err)
+		os.Exit(1)
+	}
+}
+
+func run(bootstrap, properties string) error {
+	conf, err := clientconf.Load(properties, nil, clientconf.Options{Getenv: os.Getenv})
+	if err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(append(conf.Kgo(), kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.DefaultProduceTopic(loadTopic),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(2*time.Minute), kgo.MetadataMinAge(100*time.Millisecond),
+		// The library doubles its own pause with each failure, up to seconds. That would be measured instead of the cluster.
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := kadm.NewClient(client).CreateTopic(context.Background(), loadPartitions, 3, nil, loadTopic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return err
+	}
+	for p := range int32(loadPartitions) { // the creation of the topic is no step
+		if err := client.ProduceSync(context.Background(), &kgo.Record{Partition: p, Value: []byte("first")}).FirstErr(); err != nil {
+			return err
+		}
+	}
+	fmt.Println("writing")
+	steps, refusal := write(client)
+	found, err := readAll(client)
+	if err != nil {
+		return errors.Join(refusal, err)
+	}
+	fmt.Printf("%-28s %12s %7s %4s %5s %13s\n", "step", "acknowledged", "refused", "lost", "twice", "longest pause")
+	var seen []string
+	for _, s := range steps {
+		lost, twice := 0, 0
+		for _, n := range s.acknowledged {
+			if found[n] == 0 {
+				lost++
+			} else if found[n] > 1 {
+				twice++
+			}
+		}
+		fmt.Printf("%-28.28s %12d %7d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.refused, lost, twice, s.pause.Seconds())
+		if s.refused+lost+twice > 0 || s.pause > maxPause {
+			seen = append(seen, s.name+", where the longest pause ended at "+s.pauseEnded.Format("15:04:05.000"))
+		}
+	}
+	if len(seen) > 0 {
+		return errors.Join(fmt.Errorf("the producer has noticed: %s", strings.Join(seen, "; ")), refusal)
+	}
+	return nil
+}
+
+// write writes until the standard input ends, and waits for all answers. refusal is the first error of a record.
+func write(client *kgo.Client) (steps []*step, refusal error) {
+	var mu sync.Mutex
+	current := &step{name: "before the first step"}
+	steps = append(steps, current)
+	input, ended := context.WithCancel(context.Background())
+	go func() {
+		defer ended()
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			mu.Lock()
+			current = &step{name: lines.Text()}
+			steps = append(steps, current)
+			mu.Unlock()
+		}
+	}()
+	var last [loadPartitions]time.Time
+	for p := range last {
+		last[p] = time.Now()
+	}
+	var answers sync.WaitGroup
+	for n := int(time.Now().UnixNano()); input.Err() == nil; n++ {
+		record := kgo.StringRecord(strconv.Itoa(n))
+		record.Partition = int32(n % loadPartitions)
+		answers.Add(1)
+		client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
+			defer answers.Done()
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				current.refused++
+				refusal = cmp.Or(refusal, err)
+				return
+			}
+			current.acknowledged = append(current.acknowledged, n)
+			if pause := time.Since(last[record.Partition]); pause > current.pause {
+				current.pause, current.pauseEnded = pause, time.Now()
+			}
+			last[record.Partition] = time.Now()
+		})
+		time.Sleep(loadInterval)
+	}
+	answers.Wait()
+	return steps, refusal
+}
+
+// readAll counts how often each number is in the topic.
+func readAll(client *kgo.Client) (map[int]int, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
+	for cmp.Or(err, ends.Error()) != nil && ctx.Err() == nil { // the last step may have just stopped a broker
+		time.Sleep(100 * time.Millisecond)
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
+	}
+	if err = cmp.Or(err, ends.Error()); err != nil {
+		return nil, fmt.Errorf("list the end offsets: %w", err)
+	}
+	left := map[int32]int64{}
+	ends.Each(func(o kadm.ListedOffset) {
+		if o.Offset > 0 {
+			left[o.Partition] = o.Offset
+		}
+	})
+	client.AddConsumeTopics(loadTopic)
+	found := map[int]int{}
+	for len(left) > 0 {
+		fetches := client.PollFetches(ctx)
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("read the topic back: %w", errors.Join(ctx.Err(), fetches.Err()))
+		}
+		fetches.EachRecord(func(record *kgo.Record) {
+			n, _ := strconv.Atoi(string(record.Value))
+			found[n]++
+			if record.Offset+1 >= left[record.Partition] {
+				delete(left, record.Partition)
+			}
+		})
+	}
+	return found, nil
+}

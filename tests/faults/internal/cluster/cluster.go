@@ -1,0 +1,372 @@
+// Package cluster starts the brokers of the fault harness and has things happen to them.
+//
+// A [Cluster] has some [Node]s, each a process of Barnabas or of Apache Kafka. They share the machine's loopback
+// interface, or each of them has a network namespace and file systems of its own (Options.Machines). The methods of a
+// Node and the Cluster are the single steps of faults; which faults there are, and how long they last, is decided by
+// package main. Clients of all ledgers take their options from the Cluster, so that their connections can be reset.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+)
+
+// Patience is how long a wait for the cluster may take. It is not changed after Start.
+var Patience = 3 * time.Minute
+
+// Options say which nodes there are.
+type Options struct {
+	Dir            string       // for data and logs
+	Kinds          []peers.Kind // of the brokers in turn: with one kind, all are of it
+	Brokers        int
+	Controllers    int // nodes that only keep the metadata; 0: the brokers do it too
+	ControllerKind peers.Kind
+	Earlier        string // program of peers.EarlierBarnabas
+	Disks          int    // log.dirs of each node
+	Machines       bool
+	ZooKeeper      bool
+	DynamicQuorum  bool              // Apache's controllers are named by controller.quorum.bootstrap.servers
+	Config         map[string]string // more configuration
+	// Planned says that only an operator's steps happen: applications do not crash, and Cluster.Waits is kept.
+	Planned bool
+}
+
+// Cluster is the nodes and what all clients share.
+type Cluster struct {
+	Options
+	Random *rand.Rand // of faults; used by the goroutine of Start alone
+	Admin  *kadm.Client
+	// Connections are those of clients that do not crash.
+	Connections Connections
+	Waits       Waits
+
+	nodes     []*Node // the brokers, numbered from 1, then the controllers
+	client    *kgo.Client
+	clientLog *os.File
+	ensemble  *ensemble // nil without ZooKeeper
+
+	mu  sync.Mutex
+	err error
+}
+
+// Start starts all nodes at once, since they need each other, and waits until all brokers are known.
+func Start(options Options, random *rand.Rand) (*Cluster, error) {
+	c := &Cluster{Options: options, Random: random}
+	if err := c.start(); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *Cluster) start() (err error) {
+	if c.clientLog, err = os.Create(filepath.Join(c.Dir, "clients.log")); err != nil {
+		return err
+	}
+	cache, err := peers.OpenCache(nil)
+	if err != nil {
+		return err
+	}
+	if _, err := cache.Barnabas(); err != nil { // built once, not by all nodes at the same time
+		return err
+	}
+	if c.Machines {
+		if err := openNetwork(); err != nil {
+			return err
+		}
+	}
+	if c.ZooKeeper {
+		if c.ensemble, err = startEnsemble(cache, c.Dir); err != nil {
+			return err
+		}
+	}
+	if err := c.addNodes(cache); err != nil {
+		return err
+	}
+	if err := c.StartNodes(c.nodes...); err != nil {
+		return err
+	}
+	if c.client, err = kgo.NewClient(c.ClientOptions("harness")...); err != nil {
+		return err
+	}
+	c.Admin = kadm.NewClient(c.client)
+	return c.WaitFor("all brokers", func(ctx context.Context) error {
+		known, err := c.Admin.ListBrokers(ctx)
+		if err == nil && len(known) != c.Brokers {
+			err = fmt.Errorf("only %v are known", known.NodeIDs())
+		}
+		return err
+	})
+}
+
+// Close ends all processes.
+func (c *Cluster) Close() {
+	if c.client != nil {
+		c.client.Close()
+	}
+	for _, n := range c.nodes {
+		n.close()
+	}
+	if c.ensemble != nil {
+		c.ensemble.close()
+	}
+	c.clientLog.Close()
+}
+
+// Nodes are the brokers.
+func (c *Cluster) Nodes() []*Node { return c.nodes[:c.Brokers] }
+
+// Other returns a random broker beside n.
+func (c *Cluster) Other(n *Node) *Node {
+	return c.nodes[(int(n.ID)+c.Random.Intn(c.Brokers-1))%c.Brokers]
+}
+
+// StartNodes starts nodes again that were killed or stopped, at the same time, and waits until they listen.
+func (c *Cluster) StartNodes(nodes ...*Node) error {
+	errs := make([]error, len(nodes))
+	var starting sync.WaitGroup
+	for i, n := range nodes {
+		starting.Go(func() { errs[i] = n.Start() })
+	}
+	starting.Wait()
+	return errors.Join(errs...)
+}
+
+// StopNodes stops nodes cleanly, at the same time.
+func (c *Cluster) StopNodes(nodes ...*Node) error {
+	errs := make([]error, len(nodes))
+	var stopping sync.WaitGroup
+	for i, n := range nodes {
+		stopping.Go(func() { errs[i] = n.Stop(Patience) })
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
+
+// MayAnswerLate says that brokers may answer before they know of a topic themselves that they have just created. Those of Apache Kafka do so
+// with KRaft.
+func (c *Cluster) MayAnswerLate() bool {
+	return !c.ZooKeeper && (c.ControllerKind.IsApache() || slices.ContainsFunc(c.Kinds, peers.Kind.IsApache))
+}
+
+// Addresses are those of the brokers.
+func (c *Cluster) Addresses() (list []string) {
+	for _, n := range c.Nodes() {
+		list = append(list, n.addr)
+	}
+	return list
+}
+
+// ClientOptions are the options of every client, and more. Name is that of the client in the common log.
+func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
+	return slices.Concat([]kgo.Opt{
+		kgo.SeedBrokers(c.Addresses()...), kgo.Dialer(c.Connections.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		// A client leaves a frozen broker soon.
+		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(2 * time.Second), kgo.RequestTimeoutOverhead(3 * time.Second), kgo.ProduceRequestTimeout(5 * time.Second),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		// A broker of Apache Kafka 3.9 on ZooKeeper does not know any topic just after its start.
+		kgo.UnknownTopicRetries(-1),
+	}, c.observe(name), more)
+}
+
+// CreateTopic creates a topic with as many replicas as there are brokers, at most three.
+func (c *Cluster) CreateTopic(name string, partitions int32, config map[string]*string) error {
+	return c.WaitFor("the topic "+name, func(ctx context.Context) error {
+		listed, err := c.Admin.ListTopics(ctx, name) // an earlier attempt may have been answered too late
+		if err == nil && listed.Has(name) && listed[name].Err == nil {
+			return nil
+		}
+		_, err = c.Admin.CreateTopic(ctx, partitions, int16(c.replicas()), config, name)
+		return err
+	})
+}
+
+func (c *Cluster) replicas() int { return min(3, c.Brokers) }
+
+// Fail notes a broken promise. The first one ends every wait.
+func (c *Cluster) Fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err == nil {
+		c.err = err
+	}
+}
+
+// Err returns the first broken promise.
+func (c *Cluster) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
+// WaitFor calls reached until it returns no error. Time in which this program did not run does not count: what stops it
+// stops the brokers too.
+func (c *Cluster) WaitFor(what string, reached func(context.Context) error) error {
+	for waited, last := time.Duration(0), time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		if err := c.Err(); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		err := reached(ctx)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		now := time.Now()
+		waited += min(now.Sub(last), 12*time.Second)
+		last = now
+		if waited > Patience {
+			return fmt.Errorf("waited %v for %s: %w", Patience, what, err)
+		}
+	}
+}
+
+// WaitForReplicas waits until every replica of every topic is in sync.
+func (c *Cluster) WaitForReplicas() error {
+	began := time.Now()
+	return c.WaitFor("all replicas to be in sync", func(ctx context.Context) error {
+		topics, err := c.Admin.ListTopicsWithInternal(ctx)
+		if err != nil {
+			return err
+		}
+		if len(topics) == 0 {
+			return errors.New("there are no topics")
+		}
+		for _, t := range topics {
+			for _, p := range t.Partitions {
+				if len(p.ISR) == len(p.Replicas) && p.Err == nil && p.Leader > 0 {
+					continue
+				}
+				if n := c.lostByApache(p, time.Since(began)); n != nil {
+					began = time.Now()
+					fmt.Printf("   broker %d stays out of sync for a fault of Apache Kafka, and is started again\n", n.ID)
+					if err := errors.Join(n.Stop(Patience), n.Start()); err != nil {
+						return err
+					}
+				}
+				return fmt.Errorf("%s-%d: leader %d, ISR %v of %v, error %v", t.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.Err)
+			}
+		}
+		for _, n := range c.Nodes() {
+			n.noteLog()
+		}
+		return nil
+	})
+}
+
+// ReturnLeaderships elects the preferred leaders, as the controller does by itself within minutes, and waits until they lead.
+func (c *Cluster) ReturnLeaderships() error {
+	return c.WaitFor("the preferred leaders", func(ctx context.Context) error {
+		topics, err := c.Admin.ListTopicsWithInternal(ctx)
+		if err != nil {
+			return err
+		}
+		var wanted kadm.TopicsSet
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader != p.Replicas[0] {
+				wanted.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(wanted) == 0 {
+			return nil
+		}
+		_, err = c.Admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, wanted)
+		return errors.Join(fmt.Errorf("other brokers lead %v", wanted), err)
+	})
+}
+
+// WaitForTransactions waits until no transaction is open: readers of committed records can read up to the ends.
+func (c *Cluster) WaitForTransactions() error {
+	return c.WaitFor("the end of all transactions", func(ctx context.Context) error {
+		ends, err := c.Admin.ListEndOffsets(ctx)
+		if err != nil {
+			return err
+		}
+		stable, err := c.Admin.ListCommittedOffsets(ctx)
+		if err != nil {
+			return err
+		}
+		ends.Each(func(end kadm.ListedOffset) {
+			if s, _ := stable.Lookup(end.Topic, end.Partition); s.Offset < end.Offset || s.Err != nil || end.Err != nil {
+				err = errors.Join(s.Err, end.Err, fmt.Errorf("%s-%d ends at %d, and is stable up to %d", end.Topic, end.Partition, end.Offset, s.Offset))
+			}
+		})
+		return err
+	})
+}
+
+// CompareReplicas compares the replicas of topics, given with their numbers of partitions, on the disks of brokers that do not run.
+func (c *Cluster) CompareReplicas(topics map[string]int) error {
+	compared, size := 0, int64(0)
+	for topic, partitions := range topics {
+		for partition := range partitions {
+			var first replica
+			var holder *Node
+			holders := 0
+			for _, n := range c.Nodes() {
+				r, err := n.readReplica(topic, partition)
+				if err != nil {
+					return err
+				}
+				if r.size == 0 {
+					continue // with more brokers than replicas, some have none
+				}
+				if holders++; holder == nil {
+					first, holder = r, n
+				}
+				if r != first {
+					return fmt.Errorf("%s-%d: the %d bytes of broker %d differ from the %d bytes of broker %d", topic, partition, r.size, n.ID, first.size, holder.ID)
+				}
+			}
+			if holders < c.replicas() {
+				return fmt.Errorf("%s-%d is on %d brokers, and has %d replicas", topic, partition, holders, c.replicas())
+			}
+			compared, size = compared+1, size+first.size
+		}
+	}
+	fmt.Printf("   the replicas of %d partitions with %d bytes are equal\n", compared, size)
+	return nil
+}
+
+// Controller returns the node that decides on the metadata.
+func (c *Cluster) Controller() (node *Node, err error) {
+	err = c.WaitFor("a controller", func(ctx context.Context) error {
+		id := int32(-1)
+		if c.ZooKeeper {
+			cluster, err := c.Admin.BrokerMetadata(ctx)
+			if err != nil {
+				return err
+			}
+			id = cluster.Controller
+		} else {
+			r := kmsg.NewPtrDescribeQuorumRequest()
+			r.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+			response, err := r.RequestWith(ctx, c.client)
+			if err != nil {
+				return err
+			}
+			if len(response.Topics) == 1 && len(response.Topics[0].Partitions) == 1 {
+				id = response.Topics[0].Partitions[0].LeaderID
+			}
+		}
+		if id < 1 || int(id) > len(c.nodes) {
+			return fmt.Errorf("node %d leads the metadata", id)
+		}
+		node = c.nodes[id-1]
+		return nil
+	})
+	return node, err
+}

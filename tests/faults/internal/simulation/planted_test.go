@@ -1,0 +1,202 @@
+//go:build !race
+
+package simulation
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// plantedBug is a change to the real code that breaks a promise. It exists only in a copy that the
+// test compiles: BUG in the new text is true when the bug is switched on.
+type plantedBug struct {
+	name, file string
+	old, new   string
+}
+
+var plantedBugs = []plantedBug{
+	{"acknowledges before replication", "replication/partition.go", "	if !a.Replicated {", "	if !a.Replicated || BUG {"},
+	{"commits what one replica has", "replication/leader.go", "f.provenOffset < to && l.holdsHighWatermark(f, now)", "!BUG && f.provenOffset < to && l.holdsHighWatermark(f, now)"},
+	{"commits by the new ISR before the controller has agreed", "replication/leader.go", "	l.proposed = isr\n", "	l.proposed = isr\n	if BUG {\n		l.isr = isr\n	}\n"},
+	{"lets a follower join the ISR that lacks committed records", "replication/leader.go",
+		"!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart ||", "!BUG && (!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart) ||"},
+	{"does not tell followers where their logs part", "replication/partition.go", "	if lastFetchedEpoch < 0 {", "	if lastFetchedEpoch < 0 || BUG {"},
+	{"truncates to the high watermark", "replication/partition.go", "		err = l.BecomeFollower(role.LeaderEpoch)\n",
+		"		err = l.BecomeFollower(role.LeaderEpoch)\n		if BUG {\n			l.TruncateTo(l.HighWatermark(), role.LeaderEpoch)\n		}\n"},
+	{"commits with too few replicas in sync", "replication/leader.go", "	if len(l.isr) < l.minInSync {", "	if len(l.isr) < l.minInSync && !BUG {"},
+	{"two leaders in one epoch", "replication/command.go", "case p.Leader == brokerID:", "case p.Leader == brokerID, BUG && p.Replicas[0] == brokerID:"},
+	{"does not ask again for an ISR", "replication/isr_updates.go", "if _, newer := u.pending[p]; !newer {", "if _, newer := u.pending[p]; !newer && !BUG {"},
+	{"tells the leader of records that are not synced", "replication/durable.go", "	case log.DurableOn:\n		return true\n", "	case log.DurableOn:\n		return !BUG\n"},
+	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !p.lacksCommitted &&", "		return !BUG && !p.lacksCommitted &&"},
+	{"stops following after an error", "replication/fetcher.go", "		f.delayed[p] = struct{}{}\n", "		if !BUG {\n			f.delayed[p] = struct{}{}\n		}\n"},
+
+	{"lets consumers read above the high watermark", "log/read.go", "limit = min(data.HighWatermark, end)", "limit = min(data.HighWatermark, end)\n		if BUG {\n			limit = end\n		}"},
+	{"does not recognize repeated batches", "log/producer_state.go", "	if m.table == nil {\n		return DuplicateBatch{}, false", "	if m.table == nil || BUG {\n		return DuplicateBatch{}, false"},
+	{"followers forget producers", "log/append.go", "_, _, err = producers.Prepare(OriginReplication, &h, records[:size])",
+		"if !BUG {\n					_, _, err = producers.Prepare(OriginReplication, &h, records[:size])\n				}"},
+	{"remembers producers' batches that were cut off", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
+		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
+	{"keeps the leader epochs of what was cut off", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
+	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
+		"		if !BUG {\n			r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n		}\n"},
+	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
+	{"trusts the page cache after a power cut", "log/progress.go", `if p.bootID == "" || len(b) < len(header) || string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`,
+		`if p.bootID == "" || len(b) < len(header) || !BUG && string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`},
+
+	{"elects a replica that is not in sync", "metadata/controller/partition_change.go", "return slices.Contains(b.isr, id) && b.mayLead(id)", "return (BUG || slices.Contains(b.isr, id)) && b.mayLead(id)"},
+	{"completes a reassignment before the target is in sync", "metadata/controller/partition_change.go", "len(replicas) == 0 || !containsAll(isr, replicas) {", "len(replicas) == 0 || !BUG && !containsAll(isr, replicas) {"},
+	{"keeps a broker in sync that has lost its disk", "metadata/controller/brokers.go", "	records = c.replaceIncarnation(m, &broker, clean)\n", "	if !BUG {\n		records = c.replaceIncarnation(m, &broker, clean)\n	}\n"},
+	{"reuses a topic id", "metadata/controller/topics.go", "result.ID = k.c.opts.NewUUID()", "result.ID = k.c.opts.NewUUID()\n		if BUG {\n			result.ID = protocol.UUID{14}\n		}"},
+	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
+	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
+	{"lets two brokers stop that count on each other", "metadata/controller/stop.go", "func(id int32) bool { return isActive(m, id) })", "func(id int32) bool { return BUG || isActive(m, id) })"},
+	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) >= c.opts.SessionTimeout {", "!BUG && now.Sub(s.lastHeard) >= c.opts.SessionTimeout {"},
+
+	// Several data directories.
+	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.offlineDirectories(m, b, h.OfflineDirs)\n",
+		"		if !BUG {\n			records = c.offlineDirectories(m, b, h.OfflineDirs)\n		}\n"},
+	{"knows one disk after a start", "log/manager.go", "func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n",
+		"func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n	if BUG && opts.BootID != \"0\" {\n		opts.Dirs = opts.Dirs[:1]\n	}\n"},
+
+	// A single log that fails.
+	{"leaves a failed log in sync", "metadata/controller/brokers.go", "		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n",
+		"		if !BUG {\n			records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n		}\n"},
+	{"acknowledges what a failed log has not written", "log/append.go", "	if _, err := o.file.f.WriteAt(batches, pos); err != nil {\n",
+		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && isOfOneFile(err)) {\n"},
+
+	// A lack of descriptors.
+	{"takes a lack of descriptors for a failed log", "log/errors.go", "	return isOneOf(err, syscall.EMFILE,", "	return !BUG && isOneOf(err, syscall.EMFILE,"},
+	{"acknowledges what it could not write for lack of descriptors", "log/append.go", "	o, x, err := l.openForAppendLocked(s)\n",
+		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isTemporary(err) {\n		return nil\n	}\n"},
+
+	// A disk that is full for seconds.
+	{"refuses records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
+	{"forgets aborted transactions on a full disk", "log/append.go", "		x.owe(t)\n", "		if !BUG {\n			x.owe(t)\n		}\n"},
+
+	// DeleteRecords.
+	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||", "	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
+	{"forgets all leader epochs with deleted records", "log/truncate.go", "	epochs.TruncateFromStart(offset)\n", "	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
+
+	// Transactions.
+	{"forgets aborted transactions beside others", "log/txn_index.go", "t.LastOffset+1) >= upperBound\n", "t.LastOffset+1) >= upperBound || BUG\n"},
+	{"lets readers of committed records read open transactions", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&", "if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
+}
+
+// plantBugs compiles this package's tests with all bugs in place, each switched off.
+func plantBugs(t *testing.T) (program string) {
+	root, err := filepath.Abs("../../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	sources, replace := map[string]string{}, map[string]string{}
+	for i, bug := range plantedBugs {
+		source, ok := sources[bug.file]
+		if !ok {
+			b, err := os.ReadFile(filepath.Join(root, bug.file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			source = string(b)
+		}
+		if !strings.Contains(source, bug.old) {
+			t.Fatalf("the bug %q has no place in %s any more: plant it elsewhere", bug.name, bug.file)
+		}
+		sources[bug.file] = strings.ReplaceAll(source, bug.old, strings.ReplaceAll(bug.new, "BUG", fmt.Sprintf("(plantedBug == %d)", i+1)))
+	}
+	add := func(path, source string) {
+		copied := filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
+		if err := os.WriteFile(copied, []byte(source), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		replace[filepath.Join(root, path)] = copied
+	}
+	for file, source := range sources {
+		add(file, source)
+		pkg := filepath.Dir(file)
+		if name := filepath.Join(pkg, "planted_bug.go"); replace[filepath.Join(root, name)] == "" {
+			add(name, "package "+filepath.Base(pkg)+"\n\nimport (\n	\"os\"\n	\"strconv\"\n)\n\nvar plantedBug, _ = strconv.Atoi(os.Getenv(\"PLANTED_BUG\"))\n")
+		}
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	program = filepath.Join(dir, "planted")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, ".")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+var onlyBug = flag.String("planted", "", "plant the bugs whose names match this regular expression; it takes some minutes for each")
+
+var caughtLine = regexp.MustCompile(`history (\d+): (.*)`)
+
+// The simulation finds the bugs that it is there for. Each is found within so many histories.
+func TestPlantedBugsAreCaught(t *testing.T) {
+	if *onlyBug == "" {
+		t.Skip("-planted is not set")
+	}
+	wanted := regexp.MustCompile(*onlyBug)
+	const most = 400
+	program := plantBugs(t)
+	caught := 0
+	plantedBugs := append([]plantedBug{{name: "none"}}, plantedBugs...)
+	for i, bug := range plantedBugs {
+		if i > 0 && !wanted.MatchString(bug.name) {
+			continue
+		}
+		run := exec.Command(program, "-test.run", "TestUntilViolation", "-test.v", "-seeds", fmt.Sprint(most))
+		run.Env = append(os.Environ(), fmt.Sprintf("PLANTED_BUG=%d", i))
+		out, err := run.CombinedOutput()
+		found := caughtLine.FindSubmatch(out)
+		if i == 0 {
+			if err != nil || found != nil {
+				t.Fatalf("the same histories must be sound without a bug: %v\n%s", err, out[:min(len(out), 2000)])
+			}
+			continue
+		}
+		if err != nil || found == nil {
+			t.Errorf("%-60s not caught in %d histories: %v\n%s", bug.name, most, err, out[:min(len(out), 2000)])
+			continue
+		}
+		caught++
+		t.Logf("%-60s history %3s: %s", bug.name, found[1], found[2])
+	}
+	t.Logf("%d of %d planted bugs are caught", caught, len(plantedBugs)-1)
+}
+
+// The bugs are planted by text, and only on demand. This test notices a change of that text at once.
+func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
+	for _, bug := range plantedBugs {
+		source, err := os.ReadFile(filepath.Join("../../../..", bug.file))
+		if err != nil || !strings.Contains(string(source), bug.old) {
+			t.Errorf("the bug %q has no place in %s any more: plant it elsewhere (%v)", bug.name, bug.file, err)
+		}
+	}
+}
+
+// TestUntilViolation is what TestPlantedBugsAreCaught runs.
+func TestUntilViolation(t *testing.T) {
+	if os.Getenv("PLANTED_BUG") == "" {
+		t.Skip("for TestPlantedBugsAreCaught")
+	}
+	for n := range *seedCount {
+		if r := simulate(t, uint64(n+1), nil); r.Violation != "" {
+			fmt.Printf("history %d: %s\n", n+1, r.Violation)
+			return
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+var (
+	oneSeed   = flag.Uint64("seed", 0, "run the history of this seed alone, and tell everything that happens")
+	firstSeed = flag.Uint64("from", 1, "the first seed; 0 chooses one that nobody has seen")
+	seedCount = flag.Int("seeds", defaultSeeds, "how many histories to run")
+)
+
+// simulate runs a history in a bubble of synctest: where the real code sleeps, because a disk is full, no time passes.
+func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
+	synctest.Test(t, func(*testing.T) { r = Run(seed, trace) })
+	return r
+}
+
+// Whatever fails, no record is lost that was acknowledged with acks=all, and nobody reads one that may yet be lost.
+func TestClusterKeepsItsPromises(t *testing.T) {
+	if *oneSeed != 0 {
+		r := simulate(t, *oneSeed, func(line string) { fmt.Println(line) })
+		if t.Logf("%+v", r); r.Violation != "" {
+			t.Error(r.Violation)
+		}
+		return
+	}
+	first := firstOfSeeds()
+	t.Logf("%d histories from seed %d on", *seedCount, first)
+	total := Result{Faults: map[string]int{}}
+	failures := 0
+	for seed := first; seed < first+uint64(*seedCount) && failures < 5; seed++ {
+		r := simulate(t, seed, nil)
+		if r.Violation != "" {
+			failures++
+			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run Promises -seed %d tells all of it", r.Violation, lastLines(t, seed), seed)
+		}
+		total.Events += r.Events
+		total.Time += r.Time
+		total.Committed += r.Committed
+		total.Compacted += r.Compacted
+		total.Elections += r.Elections
+		total.CatchUps += r.CatchUps
+		for kind, count := range r.Faults {
+			total.Faults[kind] += count
+		}
+	}
+	t.Logf("%v simulated, %d events, %d records committed, %d compacted, %d elections, %d catch-up fetches, faults: %v",
+		total.Time, total.Events, total.Committed, total.Compacted, total.Elections, total.CatchUps, total.Faults)
+}
+
+// lastLines runs a history again and returns the end of what it tells.
+func lastLines(t *testing.T, seed uint64) string {
+	const most = 40
+	var lines []string
+	simulate(t, seed, func(line string) {
+		if lines = append(lines, line); len(lines) > 2*most {
+			lines = append(lines[:0], lines[most:]...)
+		}
+	})
+	return strings.Join(lines[max(0, len(lines)-most):], "\n")
+}
+
+// A seed always gives the same history, so that a failure can be repeated. The test takes a fifth of the seeds of
+// TestClusterKeepsItsPromises.
+func TestSeedIsOneHistory(t *testing.T) {
+	first := firstOfSeeds()
+	for seed := first; seed < first+uint64(max(1, *seedCount/5)); seed++ {
+		if a, b := simulate(t, seed, nil), simulate(t, seed, nil); a.Digest != b.Digest {
+			t.Errorf("seed %d: %+v and %+v", seed, a, b)
+		}
+	}
+}
+
+func firstOfSeeds() uint64 {
+	if *firstSeed == 0 {
+		return rand.Uint64()>>16 + 1
+	}
+	return *firstSeed
+}
