@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
 )
 
 // startProgram starts a broker as a process and returns its log up to the line that has one of
@@ -95,7 +96,7 @@ func TestDefaultStartHasNoWarnings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		logConfiguration(c, slog.New(newLogHandler(&log, "kafka")))
+		node.LogConfiguration(c, slog.New(newLogHandler(&log, "kafka")))
 		if strings.Count(log.String(), "\n") != len(tt.overrides) || !strings.Contains(log.String(), tt.want) {
 			t.Errorf("%v logs\n%s", tt.overrides, log.String())
 		}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -32,12 +32,12 @@ func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) 
 // openAdmin opens the administration port. Call it before anything slow, so that health checks do not mistake a long
 // recovery for a dead process. If no address is configured and the default port is in use, for example by another broker on
 // the machine, the broker runs without the port.
-func openAdmin(ctx context.Context, c *config.Config, logger *slog.Logger) (*monitor.Server, error) {
+func openAdmin(ctx context.Context, c *config.Config, version string, logger *slog.Logger) (*monitor.Server, error) {
 	address := c.Broker().AdminListener
 	if address == "" {
 		return nil, nil
 	}
-	port, err := monitor.Listen(ctx, monitor.Options{Address: address, Version: versionString(), Logger: logger, NoDebug: !c.Broker().AdminDebug,
+	port, err := monitor.Listen(ctx, monitor.Options{Address: address, Version: version, Logger: logger, NoDebug: !c.Broker().AdminDebug,
 		ProbesOnly: c.Broker().AdminProbesOnly})
 	if err != nil {
 		if c.IsSet(adminListenerKey) {

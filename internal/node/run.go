@@ -1,0 +1,151 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// shutdownTimeout limits the time for a clean shutdown. If it expires, the process exits and the next start runs log
+// recovery.
+const shutdownTimeout = 5 * time.Minute
+
+// Run runs a node until ctx ends or the node fails.
+func Run(ctx context.Context, o Options, besideBroker func(context.Context, *Server, Options) func()) error {
+	began, c, logger := time.Now(), o.Config, o.Logger
+	LogConfiguration(c, logger)
+	logger.Info(EffectiveConfig(c))
+	port, err := openAdmin(ctx, c, o.Version, logger)
+	if err != nil {
+		return err
+	}
+	if port != nil {
+		defer port.Close()
+		o.Forming = port.SetForming
+	}
+	s, err := Open(ctx, o)
+	if err != nil {
+		return err
+	}
+	var listeners []broker.Listener // none on a node that only keeps the metadata
+	if running := s.Broker(); running != nil {
+		listeners = running.Listeners()
+		if port != nil {
+			port.SetBroker(running)
+		}
+	} else if port != nil {
+		controller := broker.NewClusterMetrics(s.NodeID(), s.Store())
+		defer controller.Close()
+		port.SetBroker(controllerOnly{controller})
+	}
+	for _, l := range listeners {
+		logger.Info("Awaiting socket connections on " + l.Address + " (" + l.Name + ")")
+	}
+	if len(listeners) > 0 {
+		image := s.Store().Image()
+		current, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(s.NodeID())), image.Config(metadata.BrokerResource, ""))
+		logger.Info(durability(current))
+	}
+	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", s.NodeID()), "Kafka Server started"
+	if c.Broker().ZooKeeper.Connect != "" {
+		name, started = fmt.Sprintf("[KafkaServer id=%d]", s.NodeID()), "started"
+	} else if s.Broker() != nil { // the Testcontainers libraries wait for the following log line
+		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", s.NodeID()))
+	}
+	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String())
+	for _, line := range places(c, listeners, port, s.Broker()) {
+		logger.Info(line)
+	}
+	if err := notifySystemd("READY=1"); err != nil {
+		logger.Warn("Cannot tell systemd that the broker is ready", "err", err)
+	}
+	stopBeside := besideBroker(ctx, s, o)
+	var failure error
+	select {
+	case <-ctx.Done():
+	case failure = <-s.Failed():
+		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure)
+	}
+	stopBeside()
+	notifySystemd("STOPPING=1") // only updates the status that systemd shows
+	logger.Info(name + " shutting down")
+	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+c.Broker().Network.ShutdownWait)
+	defer cancel()
+	if err := errors.Join(failure, s.Close(closing)); err != nil {
+		return err
+	}
+	logger.Info("shut down completed")
+	return nil
+}
+
+// LogConfiguration logs what is odd or insecure about the settings that the user chose.
+func LogConfiguration(c *config.Config, logger *slog.Logger) {
+	for _, note := range Notes(c) {
+		if note.Warn() {
+			logger.Warn(note.String())
+		} else {
+			logger.Info(note.String())
+		}
+	}
+	for _, w := range c.Weaknesses() {
+		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "Clients connect to" log line already shows this weakness
+		if !w.Local && !byDefault && w.Key != adminListenerKey { // the administration port logs its own warning
+			logger.Warn("Insecure: "+w.Text, "key", w.Key)
+		}
+	}
+}
+
+// places returns log lines that say where the data, the listeners, the metrics and the console are.
+func places(c *config.Config, listeners []broker.Listener, port *monitor.Server, running *broker.Broker) []string {
+	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
+	for _, l := range listeners {
+		if l.Advertised == "" {
+			continue
+		}
+		protection := map[config.SecurityProtocol]string{
+			config.Plaintext: "no authentication, no encryption", config.SaslPlaintext: "no encryption",
+		}[l.Protocol]
+		if protection != "" {
+			protection = ": " + protection
+		}
+		lines = append(lines, "Clients connect to "+l.Advertised+" ("+l.Protocol.String()+protection+")")
+	}
+	if port != nil {
+		lines = append(lines, "Metrics are at http://"+port.Address()+"/metrics")
+	}
+	for _, place := range []struct {
+		text string
+		l    *config.Listener
+		path string
+	}{{"The console is at ", c.Broker().Console, ""}, {"Other machines can read metrics at ", c.Broker().Metrics, "/metrics"}} {
+		if place.l == nil || running == nil {
+			continue
+		}
+		scheme := "http"
+		if place.l.Protocol.TLS() {
+			scheme = "https"
+		}
+		lines = append(lines, place.text+scheme+"://"+running.HTTPAddress(place.l.Name)+place.path)
+	}
+	return lines
+}
+
+// durability returns a log line that says whether acknowledged records survive a power failure.
+func durability(c *config.Config) string {
+	switch value, _ := c.Value("barnabas.durable"); value {
+	case "on":
+		return "Records are on the disk before they are acknowledged (barnabas.durable=on)"
+	case "auto":
+		return "Records are on the disk before they are acknowledged while no other replica is in sync (barnabas.durable=auto)"
+	default:
+		return "Acknowledged records may be only in memory, as on Apache Kafka (barnabas.durable=off)"
+	}
+}
