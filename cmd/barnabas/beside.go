@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/balance"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -18,7 +18,7 @@ func besideBroker(ctx context.Context, s *node.Server, o node.Options) (stop fun
 	var running sync.WaitGroup
 	if b := s.Broker(); b != nil {
 		running.Go(func() { b.Incidents().Run(ctx) })
-		balancer := &cli.Balancer{Config: b.Config, Logger: o.Loggers.Logger("balance", o.Logger.Handler()), InCharge: func() bool {
+		balancer := &balance.Balancer{Config: b.Config, Logger: o.Loggers.Logger("balance", o.Logger.Handler()), InCharge: func() bool {
 			return !slices.ContainsFunc(s.Store().Image().Brokers(), func(other *metadata.Broker) bool { return !other.Fenced && other.ID < s.NodeID() })
 		}}
 		for _, l := range b.Listeners() {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/balance"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -21,7 +21,7 @@ func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
 		o.run(0, "produce", "orders", "a", "b", "c")
 	}
 	o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m")
-	balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+	balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	now := time.Now()
 	replicasOn := func(topic string, id int32) (n int) {
@@ -84,7 +84,7 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	brokers[3].Stop()
 
 	var log strings.Builder
-	balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+	balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 		Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	now := time.Now()
 	stepUntil := func(what string, done func() bool) {
@@ -144,7 +144,7 @@ func TestBalancerKeepsAReassignmentMadeWhileItPlans(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the balancer has not planned")
 		}
-		balancer := &cli.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+		balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 			Logger: slog.New(slog.NewTextHandler(log, nil))}
 		balancer.Step(t.Context(), time.Now())
 	}

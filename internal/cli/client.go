@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -72,21 +74,7 @@ func (e *env) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	timeout := e.timeout
-	opts = append(c.Kgo(), opts...)
-	opts = append([]kgo.Opt{
-		kgo.SeedBrokers(splitList(e.bootstrap)...),
-		kgo.ClientID("barnabas"),
-		kgo.DisableClientMetrics(),
-		kgo.DialTimeout(timeout),
-		kgo.RetryTimeout(timeout),
-		kgo.RequestTimeoutOverhead(min(max(timeout, 100*time.Millisecond), 15*time.Minute)), // the range that kgo accepts
-		kgo.RequestRetries(4),
-		// A user is waiting, and the library's first backoff of 250 ms is longer than most commands take.
-		kgo.RetryBackoffFn(func(n int) time.Duration { return min(time.Duration(n)*25*time.Millisecond, 250*time.Millisecond) }),
-		kgo.MetadataMinAge(10 * time.Millisecond),
-	}, opts...)
-	cl, err := kgo.NewClient(opts...)
+	cl, err := kgo.NewClient(slices.Concat(ops.ClientOptions(e.timeout), []kgo.Opt{kgo.SeedBrokers(splitList(e.bootstrap)...)}, c.Kgo(), opts)...)
 	if err != nil {
 		return nil, &failure{what: "cannot use these settings", why: err.Error()}
 	}
@@ -130,9 +118,21 @@ type admin struct {
 	raw       *kgo.Client
 	timeoutMs int32
 
-	env    *env
-	mu     sync.Mutex
-	direct map[string]*kgo.Client // clients for single brokers, by address; see admin.at
+	env  *env
+	once sync.Once
+	ops  *ops.Cluster // created by the first call of cluster
+}
+
+// cluster returns the operations on the brokers and replicas of the cluster.
+func (a *admin) cluster() *ops.Cluster {
+	a.once.Do(func() { a.ops = ops.NewCluster(a.raw, a.env.timeout, a.env.connect) })
+	return a.ops
+}
+
+// close ends all connections.
+func (a *admin) close() {
+	a.raw.Close()
+	a.cluster().Close()
 }
 
 // topics returns the metadata of the named topics, or of all topics if no name is given. It returns an error if a named

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +33,7 @@ func clusterInfoCommand() *command {
 		name: "info", summary: "Show the cluster's id, controller, size and features",
 		run: func(e *env, _ []string) error {
 			return e.asking(func(ctx context.Context, a *admin) error {
-				m, err := a.newestTopics(ctx)
+				m, err := a.cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
 				}
@@ -84,7 +85,7 @@ func clusterInfoCommand() *command {
 
 // features asks one broker for the features of the cluster.
 func (a *admin) features(ctx context.Context) ([]featureRange, error) {
-	resp, err := request[*kmsg.ApiVersionsResponse](ctx, a, apiVersionsRequest())
+	resp, err := request[*kmsg.ApiVersionsResponse](ctx, a, ops.APIVersionsRequest())
 	if err != nil {
 		return nil, failed(err, "cannot read API versions")
 	}
@@ -117,7 +118,7 @@ func clusterBrokersCommand() *command {
 				InSync     int    `json:"inSync"`
 			}
 			return e.asking(func(ctx context.Context, a *admin) error {
-				m, err := a.newestTopics(ctx)
+				m, err := a.cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
 				}
@@ -252,7 +253,7 @@ func clusterAPIVersionsCommand() *command {
 		},
 		run: func(e *env, _ []string) error {
 			return e.asking(func(ctx context.Context, a *admin) error {
-				req := apiVersionsRequest()
+				req := ops.APIVersionsRequest()
 				var resp kmsg.Response
 				var err error
 				if broker >= 0 {

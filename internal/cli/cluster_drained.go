@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,35 +17,6 @@ import (
 // A drained broker is one whose replicas `cluster drain` has moved away. The cluster lists these brokers in a cluster-wide
 // dynamic setting. Without the list, a drained broker would look like the best destination when the next broker is drained,
 // because it is empty.
-
-// drained returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
-// not authorized or the broker is Apache Kafka.
-func (a *admin) drained(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey}
-	req.Resources = append(req.Resources, r)
-	answer, err := newest.Request(ctx, req)
-	if err != nil {
-		return nil, false, failed(err, "cannot read which brokers are drained")
-	}
-	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
-	for _, r := range resources {
-		if r.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
-			return nil, false, nil
-		}
-		for _, c := range r.Configs {
-			if c.Name != metadata.DrainedBrokersKey {
-				continue
-			}
-			if c.Value == nil { // Apache's brokers do not show values of keys that they do not know
-				return nil, false, nil
-			}
-			ids = metadata.ParseDrainedBrokers(*c.Value)
-		}
-	}
-	return ids, true, refusedConfigs(resources)
-}
 
 // remember adds brokers to the cluster's list of drained brokers, or removes them from it, depending on op. It returns false
 // if the cluster cannot keep such a list.
@@ -65,8 +37,8 @@ func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, 
 // updateDrained updates the cluster's list of drained brokers. It adds the brokers that the task drains and removes the
 // brokers to which the task gives replicas again. It returns true if it added a broker; the caller then has to read the
 // state of the cluster again.
-func (a *admin) updateDrained(ctx context.Context, s *clusterState, task *replicaTask, moves []replicaMove) (changed bool, err error) {
-	if added := without(task.drains, s.Drained); len(added) > 0 {
+func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTask, moves []ops.Move) (changed bool, err error) {
+	if added := ops.Without(task.drains, s.Drained); len(added) > 0 {
 		known, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpAppend, added)
 		if err != nil {
 			return false, err
@@ -78,7 +50,7 @@ func (a *admin) updateDrained(ctx context.Context, s *clusterState, task *replic
 	}
 	var back []int32
 	for _, id := range s.Drained {
-		if !slices.Contains(task.drains, id) && (task.returns || slices.ContainsFunc(moves, func(m replicaMove) bool { return slices.Contains(m.added(), id) })) {
+		if !slices.Contains(task.drains, id) && (task.returns || slices.ContainsFunc(moves, func(m ops.Move) bool { return slices.Contains(m.Added(), id) })) {
 			back = append(back, id)
 		}
 	}

@@ -2,13 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
@@ -41,25 +40,25 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				return badUsage("--unclean needs the topics that may lose records")
 			}
 			return e.asking(func(ctx context.Context, a *admin) error {
-				s, err := a.state(ctx)
+				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return err
 				}
-				chosen, err := s.partitionsNamed(topics)
+				chosen, err := partitionsNamed(s, topics)
 				if err != nil {
 					return err
 				}
-				elections := s.elections(chosen, unclean)
+				elections := planElections(s, chosen, unclean)
 				if execute {
 					kind := electPreferred
 					if unclean {
 						kind = electUnclean
 					}
-					var names []partitionName
+					var names []protocol.TopicPartition
 					for _, c := range elections {
-						names = append(names, partitionName{c.Topic, c.Partition})
+						names = append(names, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition})
 					}
-					if err := a.elect(ctx, kind, names); err != nil {
+					if err := a.cluster().Elect(ctx, kind, names); err != nil {
 						return err
 					}
 				}
@@ -73,15 +72,15 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 	}
 }
 
-// elections returns the leader changes for the chosen partitions: to the preferred leader if it is in sync or, if unclean is
+// planElections returns the leader changes for the chosen partitions: to the preferred leader if it is in sync or, if unclean is
 // set, to a live replica for each partition that has no leader.
-func (s *clusterState) elections(chosen []*clusterPartition, unclean bool) []election {
+func planElections(s *ops.State, chosen []*ops.Partition, unclean bool) []election {
 	found := []election{}
 	for _, p := range chosen {
 		to := int32(-1)
-		if i := slices.IndexFunc(p.Replicas, s.isLive); unclean && p.Leader < 0 && i >= 0 {
+		if i := slices.IndexFunc(p.Replicas, s.IsLive); unclean && p.Leader < 0 && i >= 0 {
 			to = p.Replicas[i] // the first live replica, even if another has more records
-		} else if !unclean && p.Leader >= 0 && slices.Contains(p.ISR, p.Replicas[0]) && s.isLive(p.Replicas[0]) {
+		} else if !unclean && p.Leader >= 0 && slices.Contains(p.ISR, p.Replicas[0]) && s.IsLive(p.Replicas[0]) {
 			to = p.Replicas[0]
 		}
 		if to >= 0 && to != p.Leader {
@@ -101,37 +100,4 @@ func writeElections(w io.Writer, elections []election) error {
 		t.row(c.Topic, number(c.Partition), orDash(int64(c.From)), number(c.To))
 	}
 	return t.writeTo(w)
-}
-
-// elect sends ElectLeaders requests for the partitions.
-func (a *admin) elect(ctx context.Context, kind int8, partitions []partitionName) error {
-	var errs []error
-	for some := range slices.Chunk(partitions, reassignedAtOnce) {
-		req := kmsg.NewPtrElectLeadersRequest()
-		req.ElectionType, req.TimeoutMillis = kind, a.timeoutMs
-		for _, p := range some {
-			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
-				t := kmsg.NewElectLeadersRequestTopic()
-				t.Topic = p.topic
-				req.Topics = append(req.Topics, t)
-			}
-			t := &req.Topics[len(req.Topics)-1]
-			t.Partitions = append(t.Partitions, p.partition)
-		}
-		resp, err := request[*kmsg.ElectLeadersResponse](ctx, a, req)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			return failed(err, "cannot elect leaders")
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode != kerr.ElectionNotNeeded.Code {
-					errs = append(errs, refused(p.ErrorCode, p.ErrorMessage, "cannot elect a leader of %s-%d", t.Topic, p.Partition))
-				}
-			}
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -97,7 +98,7 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 	var common []commonFeature
 	counts := map[string]int{}
 	for _, b := range brokers {
-		answer, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, apiVersionsRequest())
+		answer, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, failed(err, "cannot read the features of broker %d", b.NodeID)
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // internalFactors maps each internal topic to the setting for its replication factor.
@@ -13,10 +15,10 @@ var internalFactors = map[string]string{
 	"__share_group_state": "share.coordinator.state.topic.replication.factor",
 }
 
-// findThin adds a message to s.Thin for each internal topic that has fewer replicas than its configured replication factor,
-// although there are enough brokers. Such a topic was created before those brokers joined. findThin adds nothing if the user
+// findThin returns a message for each internal topic that has fewer replicas than its configured replication factor,
+// although there are enough brokers. Such a topic was created before those brokers joined. findThin returns nothing if the user
 // may not read broker settings.
-func (a *admin) findThin(ctx context.Context, s *clusterState) {
+func (a *admin) findThin(ctx context.Context, s *ops.State) (thin []string) {
 	brokers, asked := 0, int32(-1)
 	for _, b := range s.Brokers {
 		if b.Address != "" {
@@ -27,11 +29,11 @@ func (a *admin) findThin(ctx context.Context, s *clusterState) {
 		}
 	}
 	if brokers < 2 || asked < 0 {
-		return
+		return nil
 	}
 	configs, err := a.DescribeBrokerConfigs(ctx, asked)
 	if err != nil || len(configs) != 1 || configs[0].Err != nil {
-		return
+		return nil
 	}
 	settings := map[string]int{}
 	for _, c := range configs[0].Configs {
@@ -47,8 +49,9 @@ func (a *admin) findThin(ctx context.Context, s *clusterState) {
 	for _, topic := range sortedKeys(internalFactors) {
 		key := internalFactors[topic]
 		if n, there := replicas[topic]; there && n < min(settings[key], brokers) {
-			s.Thin = append(s.Thin, fmt.Sprintf("%s has %s, and %s is %d: barnabas cluster reassign %s --replicas %d --execute",
+			thin = append(thin, fmt.Sprintf("%s has %s, and %s is %d: barnabas cluster reassign %s --replicas %d --execute",
 				topic, count(n, "replica"), key, settings[key], topic, min(settings[key], brokers)))
 		}
 	}
+	return thin
 }

@@ -10,14 +10,14 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // reassignment is a plan, in the format that kafka-reassign-partitions.sh also accepts.
 type reassignment struct {
-	Version    int           `json:"version"`
-	Partitions []replicaMove `json:"partitions"`
+	Version    int        `json:"version"`
+	Partitions []ops.Move `json:"partitions"`
 }
 
 // mover executes reassignment plans. Its fields are the flags that the reassigning commands share.
@@ -47,11 +47,11 @@ func (m *mover) flags(f *flagSet) {
 // replicaTask describes how a command wants to change the replicas of a cluster.
 type replicaTask struct {
 	// plan returns the moves that have not been started yet.
-	plan func(*clusterState) ([]replicaMove, error)
+	plan func(*ops.State) ([]ops.Move, error)
 	// pending reports whether the task still has to wait for a partition, even if an earlier run of the command started its
 	// move. Without this check, a repeated command would print "done" while the moves of the first run are still in
 	// progress.
-	pending func(*clusterPartition) bool
+	pending func(*ops.Partition) bool
 	// drains lists the brokers that get no new replicas from now on.
 	drains []int32
 	// The returns field is true if all drained brokers are to get replicas again.
@@ -68,22 +68,22 @@ func (m *mover) run(e *env, task replicaTask) error {
 	if m.rate != nil && !m.execute {
 		return badUsage("--rate requires --execute")
 	}
-	var moves []replicaMove
-	waited := map[partitionName]bool{}
+	var moves []ops.Move
+	waited := map[protocol.TopicPartition]bool{}
 	err := e.asking(func(ctx context.Context, a *admin) error {
-		s, err := a.state(ctx)
+		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return err
 		}
-		s.warnOfSettings(e.stderr)
-		sizes, room, err := a.replicaSizes(ctx)
+		warnOfSettings(e.stderr, s)
+		sizes, room, err := a.cluster().PartitionSizes(ctx)
 		if err != nil {
 			return err
 		}
-		plan := func() ([]replicaMove, error) {
-			s.setSizes(sizes)
+		plan := func() ([]ops.Move, error) {
+			s.SetSizes(sizes)
 			if task.byLoad {
-				if err := a.setLoads(ctx, s, time.Now()); err != nil {
+				if err := a.cluster().SetLoads(ctx, s, time.Now()); err != nil {
 					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", printable(err.Error()))
 				}
 			}
@@ -95,7 +95,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 		if !s.DrainedKnown {
 			fmt.Fprintln(e.stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
-		s.warnOfLost(e.stderr, moves)
+		warnOfLost(s, e.stderr, moves)
 		refusal := checkRoom(moves, sizes, room)
 		if m.execute && refusal != nil {
 			return refusal
@@ -111,7 +111,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 				return err
 			}
 			if changed { // plan again: a topic may have been created on a broker just before it was marked as drained
-				if s, err = a.state(ctx); err != nil {
+				if s, err = a.cluster().State(ctx); err != nil {
 					return err
 				}
 				if moves, err = plan(); err != nil {
@@ -121,11 +121,11 @@ func (m *mover) run(e *env, task replicaTask) error {
 		}
 		for _, p := range s.Partitions {
 			if p.Moving && task.pending(&p) {
-				waited[partitionName{p.Topic, p.Partition}] = true
+				waited[p.Name()] = true
 			}
 		}
 		if m.execute {
-			if err := a.reassign(ctx, moves); err != nil {
+			if err := a.cluster().Reassign(ctx, moves); err != nil {
 				return err
 			}
 		}
@@ -144,7 +144,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 		return nil
 	}
 	for _, move := range moves {
-		waited[partitionName{move.Topic, move.Partition}] = true
+		waited[move.Name()] = true
 	}
 	if len(waited) == 0 {
 		return nil
@@ -153,19 +153,19 @@ func (m *mover) run(e *env, task replicaTask) error {
 }
 
 // finish elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
-func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) error {
+func (m *mover) finish(e *env, task replicaTask, waited map[protocol.TopicPartition]bool) error {
 	left := 0
 	var copies progress
 	err := e.watching(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
-		s, err := a.state(ctx)
+		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return false, err
 		}
-		var complete []partitionName
-		var moving []*clusterPartition
+		var complete []protocol.TopicPartition
+		var moving []*ops.Partition
 		for i := range s.Partitions {
 			p := &s.Partitions[i]
-			name := partitionName{p.Topic, p.Partition}
+			name := p.Name()
 			switch {
 			case waited[name] && p.Moving, task.pending(p):
 				waited[name] = true
@@ -176,7 +176,7 @@ func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) 
 		}
 		if left = len(moving); left > 0 && m.wait > 0 {
 			if copies.isDue(time.Now()) {
-				bytes, err := a.bytesLeft(ctx, moving)
+				bytes, err := a.cluster().BytesLeft(ctx, moving)
 				if err != nil {
 					return false, err
 				}
@@ -186,7 +186,7 @@ func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) 
 			}
 			return false, nil
 		}
-		if err := a.elect(ctx, electPreferred, complete); err != nil && e.isUnreachable(err) {
+		if err := a.cluster().Elect(ctx, electPreferred, complete); err != nil && e.isUnreachable(err) {
 			return false, err
 		}
 		return true, nil // if a preferred leader is not in sync yet, the controller elects it later
@@ -205,7 +205,7 @@ func (m *mover) finish(e *env, task replicaTask, waited map[partitionName]bool) 
 	return nil
 }
 
-func writeMoves(w io.Writer, moves []replicaMove, sizes map[partitionName]int64) error {
+func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition]int64) error {
 	if len(moves) == 0 {
 		_, err := fmt.Fprintln(w, "nothing to change")
 		return err
@@ -214,7 +214,7 @@ func writeMoves(w io.Writer, moves []replicaMove, sizes map[partitionName]int64)
 	total := int64(0)
 	for i := range moves {
 		m := &moves[i]
-		copied := int64(len(m.added())) * sizes[partitionName{m.Topic, m.Partition}]
+		copied := int64(len(m.Added())) * sizes[m.Name()]
 		total += copied
 		t.row(m.Topic, number(m.Partition), numbers(m.From), numbers(m.To), size(copied))
 	}
@@ -226,11 +226,11 @@ func writeMoves(w io.Writer, moves []replicaMove, sizes map[partitionName]int64)
 }
 
 // warnOfLost warns about partitions that cannot be copied now, because none of their in-sync replicas is live.
-func (s *clusterState) warnOfLost(w io.Writer, moves []replicaMove) {
+func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
 	var lost examples
 	for i := range moves {
-		p := &s.Partitions[s.index[partitionName{moves[i].Topic, moves[i].Partition}]]
-		if len(moves[i].added()) > 0 && !slices.ContainsFunc(p.ISR, s.isLive) {
+		p, _ := s.Find(moves[i].Topic, moves[i].Partition)
+		if len(moves[i].Added()) > 0 && !slices.ContainsFunc(p.ISR, s.IsLive) {
 			lost.add(p)
 		}
 	}
@@ -240,114 +240,17 @@ func (s *clusterState) warnOfLost(w io.Writer, moves []replicaMove) {
 }
 
 // checkRoom refuses moves that would fill a broker's disks.
-func checkRoom(moves []replicaMove, sizes map[partitionName]int64, room map[int32]int64) error {
+func checkRoom(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room map[int32]int64) error {
 	incoming := map[int32]int64{}
 	for i := range moves {
-		for _, id := range moves[i].added() {
-			incoming[id] += sizes[partitionName{moves[i].Topic, moves[i].Partition}]
+		for _, id := range moves[i].Added() {
+			incoming[id] += sizes[moves[i].Name()]
 		}
 	}
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(incoming)) {
 		if free, known := room[id]; known && incoming[id] > free {
 			errs = append(errs, &failure{what: fmt.Sprintf("broker %d has too little disk space", id), why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// setSizes records the size of each partition, for the plans that take sizes into account.
-func (s *clusterState) setSizes(sizes map[partitionName]int64) {
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
-		p.Size = sizes[partitionName{p.Topic, p.Partition}]
-	}
-}
-
-// replicaSizes returns the size of each partition and the free disk space of each broker. Brokers that do not answer are
-// left out.
-func (a *admin) replicaSizes(ctx context.Context) (sizes map[partitionName]int64, room map[int32]int64, err error) {
-	replicas, dirs, err := a.sizesByBroker(ctx)
-	room = map[int32]int64{}
-	for id := range dirs {
-		for _, free := range dirs[id] {
-			room[id] += free
-		}
-	}
-	return largestReplicas(replicas), room, err
-}
-
-func largestReplicas(replicas map[partitionName]map[int32]int64) map[partitionName]int64 {
-	sizes := map[partitionName]int64{}
-	for name, byBroker := range replicas {
-		sizes[name] = largest(byBroker)
-	}
-	return sizes
-}
-
-// sizesByBroker is like replicaSizes, but returns the size of each replica and the free space of each data directory.
-func (a *admin) sizesByBroker(ctx context.Context) (sizes map[partitionName]map[int32]int64, room map[int32][]int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerPatience)
-	defer cancel()
-	sizes, room = map[partitionName]map[int32]int64{}, map[int32][]int64{}
-	for _, shard := range a.raw.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
-		if shard.Err != nil {
-			continue // the broker is unreachable
-		}
-		resp := shard.Resp.(*kmsg.DescribeLogDirsResponse)
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, nil, failed(err, "cannot read log directories")
-		}
-		for _, dir := range resp.Dirs {
-			if dir.ErrorCode == 0 && dir.UsableBytes >= 0 {
-				room[shard.Meta.NodeID] = append(room[shard.Meta.NodeID], dir.UsableBytes)
-			}
-			for _, t := range dir.Topics {
-				for _, p := range t.Partitions {
-					name := partitionName{t.Topic, p.Partition}
-					if sizes[name] == nil {
-						sizes[name] = map[int32]int64{}
-					}
-					sizes[name][shard.Meta.NodeID] = max(sizes[name][shard.Meta.NodeID], p.Size)
-				}
-			}
-		}
-	}
-	return sizes, room, nil
-}
-
-// reassignedAtOnce is the maximum number of partitions per request. Apache Kafka's controller accepts at most 10,000 changes
-// at a time.
-const reassignedAtOnce = 1000
-
-// reassign starts the moves with AlterPartitionReassignments requests.
-func (a *admin) reassign(ctx context.Context, moves []replicaMove) error {
-	var errs []error
-	for some := range slices.Chunk(moves, reassignedAtOnce) {
-		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		req.TimeoutMillis = a.timeoutMs
-		for _, m := range some {
-			p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-			p.Partition, p.Replicas = m.Partition, m.To
-			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
-				t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-				t.Topic = m.Topic
-				req.Topics = append(req.Topics, t)
-			}
-			t := &req.Topics[len(req.Topics)-1]
-			t.Partitions = append(t.Partitions, p)
-		}
-		resp, err := request[*kmsg.AlterPartitionAssignmentsResponse](ctx, a, req)
-		if err != nil {
-			return failed(err, "cannot reassign partitions")
-		}
-		if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				errs = append(errs, refused(p.ErrorCode, p.ErrorMessage, "cannot reassign %s-%d", t.Topic, p.Partition))
-			}
 		}
 	}
 	return errors.Join(errs...)

@@ -5,17 +5,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// reassignmentRateKey limits how fast each broker copies the replicas that reassignments give it.
-const reassignmentRateKey = "barnabas.reassignment.bytes.per.second"
 
 // limitRate sets the cluster-wide rate limit for reassignments. The limit is meant to stay in effect after the command ends,
 // so an interrupted command leaves nothing to clean up.
 func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 	value := number(bytesPerSecond)
-	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, reassignmentRateKey, &value}}, false)
+	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, ops.ReassignmentRateKey, &value}}, false)
 	if err == nil && bytesPerSecond > 0 {
 		fmt.Fprintf(a.env.stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))
 	}
@@ -47,24 +45,4 @@ func (p *progress) line(now time.Time, partitions int, left int64) string {
 	}
 	seconds := min(float64(left)/rate, (365 * 24 * time.Hour).Seconds())
 	return fmt.Sprintf("%s, %s a second, about %v to go", text, size(int64(rate)), time.Duration(seconds+1)*time.Second)
-}
-
-// bytesLeft returns how many bytes the out-of-sync replicas of the partitions must still copy to reach the size of the
-// largest replica. It relies on the sizes that the brokers report.
-func (a *admin) bytesLeft(ctx context.Context, partitions []*clusterPartition) (left int64, err error) {
-	replicas, _, err := a.sizesByBroker(ctx)
-	for _, p := range partitions {
-		sizes := replicas[partitionName{p.Topic, p.Partition}]
-		for _, id := range without(p.Replicas, p.ISR) {
-			left += largest(sizes) - sizes[id]
-		}
-	}
-	return left, err
-}
-
-func largest(sizes map[int32]int64) (most int64) {
-	for _, n := range sizes {
-		most = max(most, n)
-	}
-	return most
 }

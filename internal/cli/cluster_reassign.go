@@ -3,10 +3,14 @@ package cli
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/balance"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -75,22 +79,22 @@ func (o *reassignOptions) check(topics []string) error {
 // command started their reassignment.
 func (o *reassignOptions) task(stdin io.Reader, topics []string) (replicaTask, error) {
 	plan, err := o.planner(stdin, topics)
-	named := map[partitionName]bool{}
+	named := map[protocol.TopicPartition]bool{}
 	return replicaTask{
-		plan: func(s *clusterState) ([]replicaMove, error) {
+		plan: func(s *ops.State) ([]ops.Move, error) {
 			moves, chosen, err := plan(s)
 			for _, p := range chosen {
-				named[partitionName{p.Topic, p.Partition}] = true
+				named[p.Name()] = true
 			}
 			return moves, err
 		},
-		pending: func(p *clusterPartition) bool { return p.Moving && named[partitionName{p.Topic, p.Partition}] },
+		pending: func(p *ops.Partition) bool { return p.Moving && named[p.Name()] },
 	}, err
 }
 
 // planner returns a function that computes the moves from the state of the cluster. The function also returns the partitions that the
 // options name.
-func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*clusterState) ([]replicaMove, []*clusterPartition, error), error) {
+func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.State) ([]ops.Move, []*ops.Partition, error), error) {
 	assignment, err := assignments(o.assignment)
 	if err != nil {
 		return nil, err
@@ -103,18 +107,18 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*clust
 		}
 		only = append(only, id)
 	}
-	var file []replicaMove
+	var file []ops.Move
 	if o.file != "" {
 		if file, err = readReassignment(o.file, stdin); err != nil {
 			return nil, err
 		}
 	}
-	return func(s *clusterState) ([]replicaMove, []*clusterPartition, error) {
+	return func(s *ops.State) ([]ops.Move, []*ops.Partition, error) {
 		if o.file != "" {
-			moves, err := s.given(file)
-			return moves, s.partitionsOf(file), err
+			moves, err := checkMoves(s, file)
+			return moves, movedPartitions(s, file), err
 		}
-		chosen, err := s.partitionsNamed(topics)
+		chosen, err := partitionsNamed(s, topics)
 		switch {
 		case err != nil:
 			return nil, nil, err
@@ -124,31 +128,31 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*clust
 			if len(assignment) != len(chosen) {
 				return nil, nil, badUsage("--assignment lists %s, but the command selects %d", count(len(assignment), "partition"), len(chosen))
 			}
-			var moves []replicaMove
+			var moves []ops.Move
 			for i, p := range chosen {
-				moves = append(moves, replicaMove{Topic: p.Topic, Partition: p.Partition, To: assignment[i]})
+				moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: assignment[i]})
 			}
-			moves, err = s.given(moves)
+			moves, err = checkMoves(s, moves)
 			return moves, chosen, err
 		}
-		moves, err := s.place(chosen, int(o.replicas), only)
+		moves, err := planPlacement(s, chosen, int(o.replicas), only)
 		return moves, chosen, err
 	}, nil
 }
 
-// partitionsOf returns the partitions that the moves change.
-func (s *clusterState) partitionsOf(moves []replicaMove) (chosen []*clusterPartition) {
+// movedPartitions returns the partitions that the moves change.
+func movedPartitions(s *ops.State, moves []ops.Move) (chosen []*ops.Partition) {
 	for i := range moves {
-		if p, known := s.find(moves[i].Topic, moves[i].Partition); known {
+		if p, known := s.Find(moves[i].Topic, moves[i].Partition); known {
 			chosen = append(chosen, p)
 		}
 	}
 	return chosen
 }
 
-// place plans the moves that give each chosen partition the requested number of replicas; 0 keeps the current number. If the
+// planPlacement plans the moves that give each chosen partition the requested number of replicas; 0 keeps the current number. If the
 // list of brokers is not empty, the replicas may be placed on those brokers only.
-func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []int32) ([]replicaMove, error) {
+func planPlacement(s *ops.State, chosen []*ops.Partition, replicas int, only []int32) ([]ops.Move, error) {
 	excluded := s.Drained
 	if len(only) > 0 {
 		excluded = nil
@@ -159,19 +163,20 @@ func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []in
 		}
 	}
 	for _, id := range only {
-		if !s.isLive(id) {
-			return nil, s.cannotGet(id)
+		if !s.IsLive(id) {
+			return nil, cannotGetReplicas(s, id)
 		}
 	}
-	p := newReplicaPlan(s.Brokers, s.Partitions, excluded...)
+	p := balance.NewPlan(s.Brokers, s.Partitions, excluded...)
 	for _, c := range chosen {
-		t := &p.partitions[s.index[partitionName{c.Topic, c.Partition}]]
+		i, _ := s.Index(c.Name())
+		t := p.Partition(i)
 		wanted := replicas
 		if wanted == 0 {
 			wanted = len(t.Replicas)
 		}
-		if !p.place(t, wanted) {
-			why, do := "each needs its own broker, and only "+count(len(p.brokers), "broker")+" can be used", ""
+		if !p.Place(t, wanted) {
+			why, do := "each needs its own broker, and only "+count(p.UsableBrokers(), "broker")+" can be used", ""
 			if len(only) == 0 && len(excluded) > 0 {
 				why += ", not counting the drained brokers " + numbers(excluded)
 				do = "To use a drained broker, list it in --brokers with the others. To use all drained brokers again, run: " + metadata.UndrainCommand
@@ -179,23 +184,23 @@ func (s *clusterState) place(chosen []*clusterPartition, replicas int, only []in
 			return nil, &failure{what: fmt.Sprintf("%s-%d cannot have %s", t.Topic, t.Partition, count(wanted, "replica")), why: why, do: do}
 		}
 	}
-	return p.moves(), nil
+	return p.Moves(), nil
 }
 
-// cannotGet returns the reason why a broker gets no replicas.
-func (s *clusterState) cannotGet(id int32) error {
-	if s.broker(id) == nil {
-		return s.unknownBroker(id)
+// cannotGetReplicas returns the reason why a broker gets no replicas.
+func cannotGetReplicas(s *ops.State, id int32) error {
+	if s.Broker(id) == nil {
+		return unknownBroker(s, id)
 	}
 	return &failure{what: fmt.Sprintf("broker %d cannot get replicas", id), why: "it is down or fenced"}
 }
 
-// given validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
+// checkMoves validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
 // moves that change nothing.
-func (s *clusterState) given(wanted []replicaMove) ([]replicaMove, error) {
-	moves := []replicaMove{}
+func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
+	moves := []ops.Move{}
 	for _, m := range wanted {
-		i, known := s.index[partitionName{m.Topic, m.Partition}]
+		i, known := s.Index(m.Name())
 		if !known {
 			return nil, failed(kerr.UnknownTopicOrPartition, "cannot reassign %s-%d", m.Topic, m.Partition)
 		}
@@ -204,8 +209,8 @@ func (s *clusterState) given(wanted []replicaMove) ([]replicaMove, error) {
 			if slices.Contains(m.To[:n], id) {
 				return nil, &failure{what: fmt.Sprintf("%s-%d cannot have two replicas on broker %d", m.Topic, m.Partition, id)}
 			}
-			if !slices.Contains(m.From, id) && !s.isLive(id) {
-				return nil, s.cannotGet(id)
+			if !slices.Contains(m.From, id) && !s.IsLive(id) {
+				return nil, cannotGetReplicas(s, id)
 			}
 		}
 		if len(m.To) == 0 {
@@ -219,11 +224,11 @@ func (s *clusterState) given(wanted []replicaMove) ([]replicaMove, error) {
 }
 
 // cancelled returns the moves that cancel ongoing reassignments: the partitions get back the replicas that they had.
-func cancelled(chosen []*clusterPartition) []replicaMove {
-	moves := []replicaMove{}
+func cancelled(chosen []*ops.Partition) []ops.Move {
+	moves := []ops.Move{}
 	for _, p := range chosen {
 		if p.Moving {
-			moves = append(moves, replicaMove{Topic: p.Topic, Partition: p.Partition, To: p.Origin, From: p.Replicas})
+			moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Origin, From: p.Replicas})
 		}
 	}
 	return moves
@@ -231,9 +236,9 @@ func cancelled(chosen []*clusterPartition) []replicaMove {
 
 // partitionsNamed returns the partitions named by arguments of the form TOPIC or TOPIC:0,3. Without arguments it returns all
 // partitions.
-func (s *clusterState) partitionsNamed(specs []string) ([]*clusterPartition, error) {
-	there := map[string][]*clusterPartition{}
-	var all []*clusterPartition
+func partitionsNamed(s *ops.State, specs []string) ([]*ops.Partition, error) {
+	there := map[string][]*ops.Partition{}
+	var all []*ops.Partition
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		there[p.Topic] = append(there[p.Topic], p)
@@ -242,7 +247,7 @@ func (s *clusterState) partitionsNamed(specs []string) ([]*clusterPartition, err
 	if len(specs) == 0 {
 		return all, nil
 	}
-	var chosen []*clusterPartition
+	var chosen []*ops.Partition
 	for _, spec := range specs {
 		topic, partitions, err := topicPartitions(spec)
 		if err != nil {
@@ -267,7 +272,7 @@ func (s *clusterState) partitionsNamed(specs []string) ([]*clusterPartition, err
 }
 
 // readReassignment reads a plan as -o json and kafka-reassign-partitions.sh --generate write it.
-func readReassignment(name string, stdin io.Reader) ([]replicaMove, error) {
+func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
 	content, err := []byte(nil), error(nil)
 	if name == "-" {
 		content, err = io.ReadAll(stdin)
@@ -318,14 +323,14 @@ copied from the in-sync replicas. A drained broker gets no new replicas until a 
 			}
 			if leaders {
 				return m.run(e, replicaTask{
-					plan:    func(s *clusterState) ([]replicaMove, error) { return s.drainLeaders(ids) },
-					pending: func(*clusterPartition) bool { return false },
+					plan:    func(s *ops.State) ([]ops.Move, error) { return planLeaderDrain(s, ids) },
+					pending: func(*ops.Partition) bool { return false },
 				})
 			}
 			return m.run(e, replicaTask{
-				plan: func(s *clusterState) ([]replicaMove, error) { return s.drain(ids) },
+				plan: func(s *ops.State) ([]ops.Move, error) { return planDrain(s, ids) },
 				// Keep waiting: until the new replicas catch up, a draining broker may hold the only complete replica.
-				pending: func(p *clusterPartition) bool { return intersects(p.Replicas, ids) || intersects(p.Origin, ids) },
+				pending: func(p *ops.Partition) bool { return intersects(p.Replicas, ids) || intersects(p.Origin, ids) },
 				drains:  ids,
 			})
 		},
@@ -336,20 +341,20 @@ func intersects(a, b []int32) bool {
 	return slices.ContainsFunc(a, func(id int32) bool { return slices.Contains(b, id) })
 }
 
-// drain plans the moves that take all replicas off the given brokers.
-func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
+// planDrain plans the moves that take all replicas off the given brokers.
+func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 	for _, id := range ids {
-		if s.broker(id) == nil {
-			return nil, s.unknownBroker(id)
+		if s.Broker(id) == nil {
+			return nil, unknownBroker(s, id)
 		}
 	}
-	p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.excluded())...)
-	if len(p.brokers) == 0 {
+	p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.Excluded())...)
+	if p.UsableBrokers() == 0 {
 		return nil, &failure{what: cannotDrain(ids), why: "no other broker is available", do: "Add a broker first."}
 	}
 	var left examples
 	for _, id := range ids {
-		for _, t := range p.drain(id) {
+		for _, t := range p.Drain(id) {
 			left.add(t)
 		}
 	}
@@ -357,7 +362,7 @@ func (s *clusterState) drain(ids []int32) ([]replicaMove, error) {
 		return nil, &failure{what: cannotDrain(ids), why: left.appendTo(nil, "no other broker can take a replica")[0],
 			do: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
 	}
-	return p.moves(), nil
+	return p.Moves(), nil
 }
 
 func cannotDrain(ids []int32) string {
@@ -367,22 +372,22 @@ func cannotDrain(ids []int32) string {
 	return fmt.Sprintf("brokers %s cannot be drained", numbers(ids))
 }
 
-// drainLeaders plans the replica reorderings that take leadership away from the given brokers.
-func (s *clusterState) drainLeaders(ids []int32) ([]replicaMove, error) {
-	p := newReplicaPlan(s.Brokers, s.Partitions, ids...)
+// planLeaderDrain plans the replica reorderings that take leadership away from the given brokers.
+func planLeaderDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
+	p := balance.NewPlan(s.Brokers, s.Partitions, ids...)
 	for _, id := range ids {
-		if s.broker(id) == nil {
-			return nil, s.unknownBroker(id)
+		if s.Broker(id) == nil {
+			return nil, unknownBroker(s, id)
 		}
 		var left examples
-		for _, t := range p.drainLeaders(id) {
+		for _, t := range p.DrainLeaders(id) {
 			left.add(t)
 		}
 		if left.count > 0 {
 			return nil, &failure{what: fmt.Sprintf("cannot move leadership away from broker %d", id), why: left.appendTo(nil, "no other replica is in sync")[0]}
 		}
 	}
-	return p.moves(), nil
+	return p.Moves(), nil
 }
 
 func clusterBalanceCommand() *command {
@@ -398,7 +403,7 @@ func clusterBalanceCommand() *command {
 		},
 		run: func(e *env, _ []string) error {
 			return m.run(e, replicaTask{
-				plan: func(s *clusterState) ([]replicaMove, error) {
+				plan: func(s *ops.State) ([]ops.Move, error) {
 					var excluded []int32
 					if !drained {
 						excluded = s.Drained
@@ -406,21 +411,38 @@ func clusterBalanceCommand() *command {
 					if len(excluded) > 0 && !leaders {
 						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", numbers(excluded))
 					}
-					p := newReplicaPlan(s.Brokers, s.Partitions, slices.Concat(excluded, s.differing())...)
-					before := p.ledLoad()
+					p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(excluded, s.Differing())...)
+					before := p.LeaderLoad()
 					if !leaders {
-						p.balanceReplicas()
+						p.BalanceReplicas()
 					}
-					p.balanceLeaders()
-					if line := describeLoad(before, p.ledLoad()); line != "" {
+					p.BalanceLeaders()
+					if line := describeLoad(before, p.LeaderLoad()); line != "" {
 						fmt.Fprintln(e.stderr, line)
 					}
-					return p.moves(), nil
+					return p.Moves(), nil
 				},
-				pending: func(p *clusterPartition) bool { return !leaders && p.Moving },
+				pending: func(p *ops.Partition) bool { return !leaders && p.Moving },
 				returns: drained,
 				byLoad:  true,
 			})
 		},
 	}
+}
+
+// describeLoad returns a message that shows how a plan changes the busiest broker's share of the load. Its arguments are the
+// results of Plan.LeaderLoad before and after the plan. It returns "" if there is no load.
+func describeLoad(before, after map[int32]int64) string {
+	var total int64
+	for _, load := range before {
+		total += load
+	}
+	if total == 0 {
+		return ""
+	}
+	percent := func(load map[int32]int64) float64 {
+		return 100 * float64(slices.Max(slices.Collect(maps.Values(load)))) / float64(total)
+	}
+	return fmt.Sprintf("load: about %s written in the last hour; largest share on one preferred leader: %.0f %% now, %.0f %% with this plan",
+		size(total), percent(before), percent(after))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -28,8 +29,8 @@ type removePlan struct {
 	drained   bool     // the broker is on the cluster's list of drained brokers
 }
 
-// remove plans the removal of a node, which must have been drained and stopped.
-func (s *clusterState) remove(id int32) (removePlan, error) {
+// planRemoval plans the removal of a node, which must have been drained and stopped.
+func planRemoval(s *ops.State, id int32) (removePlan, error) {
 	plan := removePlan{Broker: id}
 	what := fmt.Sprintf("broker %d cannot be removed", id)
 	if s.Quorum != nil {
@@ -41,10 +42,10 @@ func (s *clusterState) remove(id int32) (removePlan, error) {
 			}
 		}
 	}
-	b := s.broker(id)
+	b := s.Broker(id)
 	plan.drained = slices.Contains(s.Drained, id)
 	if b == nil && !plan.Votes && !plan.drained { // with ZooKeeper, a stopped broker appears only in the replica lists of partitions
-		return plan, s.unknownBroker(id)
+		return plan, unknownBroker(s, id)
 	}
 	if b != nil {
 		plan.Registered, plan.address = b.Address != "", b.Address
@@ -58,7 +59,7 @@ func (s *clusterState) remove(id int32) (removePlan, error) {
 	switch {
 	case held.count > 0:
 		return plan, &failure{what: what, why: held.appendTo(nil, "it has replicas")[0], do: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
-	case s.isLive(id):
+	case s.IsLive(id):
 		return plan, &failure{what: what, why: errRuns.Error(), do: "Stop it first.", err: errRuns}
 	}
 	return plan, nil
@@ -97,11 +98,11 @@ func clusterRemoveCommand() *command {
 func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
 	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-		s, err := a.state(ctx)
+		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return false, err
 		}
-		plan, err := s.remove(id)
+		plan, err := planRemoval(s, id)
 		if err == nil && execute {
 			err = a.remove(ctx, &plan)
 		}
@@ -140,11 +141,11 @@ func (p *removePlan) writeTo(w io.Writer) error {
 // answers reports whether the broker at address responds to requests. A fenced broker may still respond, for example while
 // it starts.
 func (a *admin) answers(ctx context.Context, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerPatience)
+	ctx, cancel := context.WithTimeout(ctx, ops.BrokerTimeout)
 	defer cancel()
-	broker, err := a.at(address)
+	broker, err := a.cluster().At(address)
 	if err == nil {
-		_, err = broker.Request(ctx, apiVersionsRequest())
+		_, err = broker.Request(ctx, ops.APIVersionsRequest())
 	}
 	return err == nil
 }

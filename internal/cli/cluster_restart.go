@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // restartVerdict is the answer to the question whether a broker can be restarted now.
@@ -20,22 +22,22 @@ type restartVerdict struct {
 	Outage []string `json:"outage"`
 }
 
-// restart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the
+// checkRestart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the
 // metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that.
-func (s *clusterState) restart(id int32) restartVerdict {
+func checkRestart(s *ops.State, id int32) restartVerdict {
 	v := restartVerdict{Broker: id, Reasons: []string{}, Outage: []string{}}
-	if s.isLive(id) {
-		s.restartPartitions(&v)
+	if s.IsLive(id) {
+		checkRestartPartitions(s, &v)
 	}
-	s.restartVoter(&v)
+	checkRestartVoter(s, &v)
 	v.CanRestart = len(v.Reasons) == 0
 	return v
 }
 
-// restartPartitions checks the partitions that have an in-sync replica on the broker. A partition is fine if enough other
+// checkRestartPartitions checks the partitions that have an in-sync replica on the broker. A partition is fine if enough other
 // replicas are in sync. If not, and other replicas can still catch up, the partition is a reason to wait. If no replica is
 // left to catch up, waiting does not help, and the partition is only reported as affected by the restart.
-func (s *clusterState) restartPartitions(v *restartVerdict) {
+func checkRestartPartitions(s *ops.State, v *restartVerdict) {
 	var behind, unwritable, offline examples
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
@@ -44,7 +46,7 @@ func (s *clusterState) restartPartitions(v *restartVerdict) {
 		}
 		left := 0 // live in-sync replicas on other brokers
 		for _, id := range p.ISR {
-			if id != v.Broker && s.isLive(id) {
+			if id != v.Broker && s.IsLive(id) {
 				left++
 			}
 		}
@@ -64,8 +66,8 @@ func (s *clusterState) restartPartitions(v *restartVerdict) {
 	v.Outage = unwritable.appendTo(v.Outage, "not writable with acks=all during the restart, because of min.insync.replicas")
 }
 
-// restartVoter checks the metadata quorum: a majority of the voters has to stay in sync.
-func (s *clusterState) restartVoter(v *restartVerdict) {
+// checkRestartVoter checks the metadata quorum: a majority of the voters has to stay in sync.
+func checkRestartVoter(s *ops.State, v *restartVerdict) {
 	if s.Quorum == nil {
 		return
 	}
@@ -94,10 +96,10 @@ func (s *clusterState) restartVoter(v *restartVerdict) {
 // examples counts the partitions that share a problem, and keeps the first one to name in a message.
 type examples struct {
 	count int
-	first *clusterPartition
+	first *ops.Partition
 }
 
-func (x *examples) add(p *clusterPartition) {
+func (x *examples) add(p *ops.Partition) {
 	if x.count++; x.first == nil {
 		x.first = p
 	}
@@ -132,14 +134,14 @@ func clusterCanRestartCommand() *command {
 			}
 			var v restartVerdict
 			err = e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-				s, err := a.state(ctx)
+				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return false, err
 				}
-				if s.broker(id) == nil && s.Quorum.role(id) == "" {
-					return false, s.unknownBroker(id)
+				if s.Broker(id) == nil && s.Quorum.Role(id) == "" {
+					return false, unknownBroker(s, id)
 				}
-				v = s.restart(id)
+				v = checkRestart(s, id)
 				return v.CanRestart, nil
 			})
 			if err != nil {
@@ -188,7 +190,7 @@ func brokerID(s string) (int32, error) {
 	return int32(id), nil
 }
 
-func (s *clusterState) unknownBroker(id int32) error {
+func unknownBroker(s *ops.State, id int32) error {
 	var known []int32
 	for _, b := range s.Brokers {
 		known = append(known, b.ID)

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // brokerStatus is a broker in the output of cluster status.
@@ -38,8 +40,8 @@ type clusterStatus struct {
 	lasting int // number of Problems that waiting will not resolve
 }
 
-// status summarizes the state of the cluster and lists its problems.
-func (s *clusterState) status() clusterStatus {
+// statusOf summarizes the state of the cluster and lists its problems. thin is the result of admin.findThin.
+func statusOf(s *ops.State, thin ...string) clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	var leaderless, offline, underMin, behind examples
@@ -78,15 +80,15 @@ func (s *clusterState) status() clusterStatus {
 		if b.Address == "" {
 			state = "unknown"
 		}
-		out.Brokers = append(out.Brokers, brokerStatus{b.ID, b.Address, b.Rack, state, s.Quorum.role(b.ID), leads[b.ID], replicas[b.ID], inSync[b.ID], slices.Contains(s.Drained, b.ID)})
+		out.Brokers = append(out.Brokers, brokerStatus{b.ID, b.Address, b.Rack, state, s.Quorum.Role(b.ID), leads[b.ID], replicas[b.ID], inSync[b.ID], slices.Contains(s.Drained, b.ID)})
 	}
 	if q := s.Quorum; q != nil {
 		if q.Leader < 0 {
 			out.Problems = append(out.Problems, "the metadata quorum has no leader")
 		}
 		for _, v := range q.Voters {
-			if s.broker(v.ID) == nil {
-				out.Controllers = append(out.Controllers, brokerStatus{ID: v.ID, State: "controller", Metadata: q.role(v.ID)})
+			if s.Broker(v.ID) == nil {
+				out.Controllers = append(out.Controllers, brokerStatus{ID: v.ID, State: "controller", Metadata: q.Role(v.ID)})
 			}
 			if !v.InSync && q.Leader >= 0 {
 				out.Problems = append(out.Problems, fmt.Sprintf("voter %d of the metadata quorum is down or lagging", v.ID))
@@ -97,32 +99,13 @@ func (s *clusterState) status() clusterStatus {
 	out.Problems = offline.appendTo(out.Problems, "offline, because the leader's disk failed or was replaced")
 	out.Problems = underMin.appendTo(out.Problems, "fewer replicas in sync than min.insync.replicas")
 	out.Problems = behind.appendTo(out.Problems, "replicas that are not in sync")
-	out.Problems = append(out.Problems, s.Thin...)
+	out.Problems = append(out.Problems, thin...)
 	for _, i := range s.Incidents {
 		out.Problems = append(out.Problems, describeIncident(i))
 	}
-	out.lasting = len(s.Thin) + len(s.Incidents)
+	out.lasting = len(thin) + len(s.Incidents)
 	out.Healthy = len(out.Problems) == 0
 	return out
-}
-
-// role returns the role of a node in the metadata quorum.
-func (q *clusterQuorum) role(id int32) string {
-	if q == nil {
-		return ""
-	}
-	for _, v := range q.Voters {
-		switch {
-		case v.ID != id:
-		case id == q.Leader:
-			return "leader"
-		case v.InSync:
-			return "voter"
-		default:
-			return "behind"
-		}
-	}
-	return ""
 }
 
 // isSettled reports whether no reassignment is in progress and no problem remains that waiting could resolve.
@@ -148,15 +131,14 @@ func clusterStatusCommand() *command {
 		run: func(e *env, _ []string) error {
 			var status clusterStatus
 			err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-				s, err := a.state(ctx)
+				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return false, err
 				}
-				if err := a.findOffline(ctx, s); err != nil {
+				if err := a.cluster().FindOffline(ctx, s); err != nil {
 					return false, err
 				}
-				a.findThin(ctx, s)
-				status = s.status()
+				status = statusOf(s, a.findThin(ctx, s)...)
 				status.expect(int(brokers))
 				return status.isSettled(), nil
 			})

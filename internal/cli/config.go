@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -50,13 +51,6 @@ func configResource(args []string) (kind kmsg.ConfigResourceType, name string, r
 		return 0, "", nil, badUsage("this command needs the name of the %s", args[0])
 	}
 	return kind, args[1], args[2:], nil
-}
-
-func describeResource(kind kmsg.ConfigResourceType, name string) string {
-	if kind == kmsg.ConfigResourceTypeBroker && name == "" {
-		return "all brokers"
-	}
-	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(kind.String(), "_CONFIG"), "_", " ")) + " " + name
 }
 
 // configEntry is one setting as describe shows it.
@@ -118,7 +112,7 @@ func configDescribeCommand() *command {
 					// For the cluster-wide broker defaults, the response contains only the keys that are set, so a missing
 					// key is not an error there.
 					if !slices.ContainsFunc(entries, func(c configEntry) bool { return c.Name == key }) && (kind != kmsg.ConfigResourceTypeBroker || name != "") {
-						errs = append(errs, &failure{what: fmt.Sprintf("%s has no setting %s", describeResource(kind, name), key)})
+						errs = append(errs, &failure{what: fmt.Sprintf("%s has no setting %s", ops.DescribeResource(kind, name), key)})
 					}
 				}
 				if len(entries) > 0 || len(errs) == 0 {
@@ -210,18 +204,7 @@ func (a *admin) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRe
 		}
 		resources = append(resources, shard.Resp.(*kmsg.DescribeConfigsResponse).Resources...)
 	}
-	return resources, refusedConfigs(resources)
-}
-
-// refusedConfigs returns the first error in a DescribeConfigs response.
-func refusedConfigs(resources []kmsg.DescribeConfigsResponseResource) error {
-	for i := range resources {
-		r := &resources[i]
-		if err := refused(r.ErrorCode, r.ErrorMessage, "cannot read settings of %s", describeResource(r.ResourceType, r.ResourceName)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return resources, ops.ConfigsError(resources)
 }
 
 // configChange is one step of IncrementalAlterConfigs.
@@ -270,7 +253,7 @@ func (a *admin) alterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, 
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", describeResource(r.ResourceType, r.ResourceName)); err != nil {
+			if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", ops.DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
 				errs = append(errs, err)
 				continue
 			}
@@ -354,7 +337,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 			keys = append(keys, c.key)
 		}
 		return e.done(map[string]any{"changed": keys, "validateOnly": validateOnly},
-			verb+strings.Join(keys, ", ")+" of "+describeResource(kind, name))
+			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
 	})
 }
 

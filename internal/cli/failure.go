@@ -11,6 +11,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 	"github.com/barnabas-broker/barnabas/internal/probe"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -50,23 +51,18 @@ func failed(err error, format string, args ...any) error {
 // refused is like failed, but takes the error code of a response and the broker's message, if there is one. It returns nil
 // for code 0.
 func refused(code int16, message *string, format string, args ...any) error {
-	if code == 0 {
-		return nil
-	}
-	f := &failure{what: fmt.Sprintf(format, args...), err: kerr.ErrorForCode(code)}
-	if message != nil && *message != "" {
-		f.why = strings.TrimSuffix(*message, ".")
-		if e := kerr.TypedErrorForCode(code); e != nil {
-			f.why += " (" + e.Message + ")"
-		}
-	}
-	return f
+	return ops.Refused(code, message, format, args...)
 }
 
 // explain converts err to a failure, and fills in a readable reason and, if one is known, a remedy.
 func (e *env) explain(err error) *failure {
 	var f *failure
-	if !errors.As(err, &f) {
+	var op *ops.Error
+	switch {
+	case errors.As(err, &f):
+	case errors.As(err, &op):
+		f = &failure{what: op.Op, why: op.Reason, err: op.Err}
+	default:
 		f = &failure{what: err.Error(), err: err}
 		if e.isUnreachable(err) || errors.As(err, new(*kerr.Error)) {
 			f.what = "the request failed"

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,7 +62,7 @@ func runKafkaReassignPartitions(e *env, args []string) error {
 		if o.list {
 			return a.kafkaListReassignments(ctx)
 		}
-		s, err := a.state(ctx)
+		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func readFileForTool(file string) ([]byte, error) {
 }
 
 // readKafkaPlan reads a plan and sorts it.
-func readKafkaPlan(file string) ([]replicaMove, error) {
+func readKafkaPlan(file string) ([]ops.Move, error) {
 	content, err := readFileForTool(file)
 	if err != nil {
 		return nil, err
@@ -126,7 +127,7 @@ func readKafkaPlan(file string) ([]replicaMove, error) {
 	if len(plan.Partitions) == 0 {
 		return nil, reassignError("Error: Partition reassignment list cannot be empty")
 	}
-	slices.SortStableFunc(plan.Partitions, func(a, b replicaMove) int {
+	slices.SortStableFunc(plan.Partitions, func(a, b ops.Move) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for i, m := range plan.Partitions {
@@ -171,7 +172,7 @@ func (a *admin) kafkaListReassignments(ctx context.Context) error {
 	return nil
 }
 
-func (a *admin) kafkaGenerate(ctx context.Context, s *clusterState, o *kafkaReassign) error {
+func (a *admin) kafkaGenerate(ctx context.Context, s *ops.State, o *kafkaReassign) error {
 	content, err := readFileForTool(o.topics)
 	if err != nil {
 		return err
@@ -194,24 +195,24 @@ func (a *admin) kafkaGenerate(ctx context.Context, s *clusterState, o *kafkaReas
 	if len(names) == 0 {
 		return reassignError("Error: %s names no topics", o.topics)
 	}
-	chosen, err := s.partitionsNamed(names)
+	chosen, err := partitionsNamed(s, names)
 	if err != nil {
 		return err
 	}
-	moves, err := s.place(chosen, 0, brokers)
+	moves, err := planPlacement(s, chosen, 0, brokers)
 	if err != nil {
 		return err
 	}
-	var current, proposed []replicaMove
+	var current, proposed []ops.Move
 	leads := map[int32]int{}
 	for _, p := range chosen {
-		current = append(current, replicaMove{Topic: p.Topic, Partition: p.Partition, To: p.Replicas})
+		current = append(current, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Replicas})
 		to := p.Replicas
-		if i := slices.IndexFunc(moves, func(m replicaMove) bool { return m.Topic == p.Topic && m.Partition == p.Partition }); i >= 0 {
+		if i := slices.IndexFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }); i >= 0 {
 			to = moves[i].To
 		}
 		to = spreadLeader(to, leads)
-		proposed = append(proposed, replicaMove{Topic: p.Topic, Partition: p.Partition, To: to, LogDirs: slices.Repeat([]string{"any"}, len(to))})
+		proposed = append(proposed, ops.Move{Topic: p.Topic, Partition: p.Partition, To: to, LogDirs: slices.Repeat([]string{"any"}, len(to))})
 	}
 	if err := a.nameLogDirs(ctx, current); err != nil {
 		return err
@@ -224,11 +225,11 @@ func (a *admin) kafkaGenerate(ctx context.Context, s *clusterState, o *kafkaReas
 func spreadLeader(replicas []int32, leads map[int32]int) []int32 {
 	first := slices.MinFunc(replicas, func(a, b int32) int { return cmp.Compare(leads[a], leads[b]) })
 	leads[first]++
-	return append([]int32{first}, without(replicas, []int32{first})...)
+	return append([]int32{first}, ops.Without(replicas, []int32{first})...)
 }
 
 // planJSON writes a plan on one line, as the tool reads it.
-func planJSON(plan []replicaMove) []byte {
+func planJSON(plan []ops.Move) []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
@@ -240,7 +241,7 @@ func planJSON(plan []replicaMove) []byte {
 
 // nameLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
 // unknown.
-func (a *admin) nameLogDirs(ctx context.Context, plan []replicaMove) error {
+func (a *admin) nameLogDirs(ctx context.Context, plan []ops.Move) error {
 	dirs := map[int32]kadm.DescribedLogDirs{}
 	for i := range plan {
 		m := &plan[i]
@@ -270,16 +271,16 @@ func currentReplica(dirs kadm.DescribedLogDirs, topic string, partition int32) (
 	return found, false
 }
 
-func (a *admin) kafkaExecute(ctx context.Context, s *clusterState, plan []replicaMove, o *kafkaReassign) error {
+func (a *admin) kafkaExecute(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
 	current := slices.Clone(plan)
-	var moves []replicaMove
+	var moves []ops.Move
 	for i := range plan {
-		p, known := s.find(plan[i].Topic, plan[i].Partition)
+		p, known := s.Find(plan[i].Topic, plan[i].Partition)
 		if !known {
 			return reassignError("Error: Topic %s not found.", plan[i].Topic)
 		}
 		for _, id := range plan[i].To {
-			if !s.isLive(id) {
+			if !s.IsLive(id) {
 				return reassignError("Error: Unknown broker id %d", id)
 			}
 		}
@@ -287,9 +288,9 @@ func (a *admin) kafkaExecute(ctx context.Context, s *clusterState, plan []replic
 		if p.Moving {
 			current[i].To = p.Origin
 		}
-		moves = append(moves, replicaMove{Topic: p.Topic, Partition: p.Partition, To: plan[i].To, From: current[i].To})
+		moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: plan[i].To, From: current[i].To})
 	}
-	if !o.additional && slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return p.Moving }) {
+	if !o.additional && slices.ContainsFunc(s.Partitions, func(p ops.Partition) bool { return p.Moving }) {
 		return reassignError("Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment " +
 			"in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
 	}
@@ -300,11 +301,11 @@ func (a *admin) kafkaExecute(ctx context.Context, s *clusterState, plan []replic
 	fmt.Fprintf(out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", planJSON(current))
 	if o.throttle >= 0 || o.dirThrottle >= 0 {
 		fmt.Fprintln(out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
-		if err := a.throttle(ctx, s.withOngoing(moves), o); err != nil {
+		if err := a.throttle(ctx, withOngoing(s, moves), o); err != nil {
 			return err
 		}
 	}
-	if err := a.reassign(ctx, moves); err != nil {
+	if err := a.cluster().Reassign(ctx, moves); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "Successfully started partition reassignment%s for %s\n", plural(len(moves)), partitionNames(moves))
@@ -318,7 +319,7 @@ func plural(n int) string {
 	return "s"
 }
 
-func partitionNames(moves []replicaMove) string {
+func partitionNames(moves []ops.Move) string {
 	names := make([]string, len(moves))
 	for i, m := range moves {
 		names[i] = fmt.Sprintf("%s-%d", m.Topic, m.Partition)
@@ -326,28 +327,20 @@ func partitionNames(moves []replicaMove) string {
 	return strings.Join(names, ",")
 }
 
-func (s *clusterState) find(topic string, partition int32) (*clusterPartition, bool) {
-	i, known := s.index[partitionName{topic, partition}]
-	if !known {
-		return nil, false
-	}
-	return &s.Partitions[i], true
-}
-
 // withOngoing adds the reassignments that are already in progress to moves. A topic's list of throttled replicas is replaced
 // as a whole, so the new list must include these reassignments too.
-func (s *clusterState) withOngoing(moves []replicaMove) []replicaMove {
+func withOngoing(s *ops.State, moves []ops.Move) []ops.Move {
 	all := slices.Clone(moves)
 	for _, p := range s.Partitions {
-		if p.Moving && !slices.ContainsFunc(moves, func(m replicaMove) bool { return m.Topic == p.Topic && m.Partition == p.Partition }) {
-			all = append(all, replicaMove{Topic: p.Topic, Partition: p.Partition, To: p.Replicas, From: p.Origin})
+		if p.Moving && !slices.ContainsFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }) {
+			all = append(all, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Replicas, From: p.Origin})
 		}
 	}
 	return all
 }
 
 // throttle sets the replication throttles on the brokers and topics that the moves involve.
-func (a *admin) throttle(ctx context.Context, moves []replicaMove, o *kafkaReassign) error {
+func (a *admin) throttle(ctx context.Context, moves []ops.Move, o *kafkaReassign) error {
 	set := func(key, value string) kadm.AlterConfig {
 		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
 	}
@@ -358,7 +351,7 @@ func (a *admin) throttle(ctx context.Context, moves []replicaMove, o *kafkaReass
 		for _, id := range m.From {
 			leaders[m.Topic] = append(leaders[m.Topic], fmt.Sprintf("%d:%d", m.Partition, id))
 		}
-		for _, id := range m.added() {
+		for _, id := range m.Added() {
 			followers[m.Topic] = append(followers[m.Topic], fmt.Sprintf("%d:%d", m.Partition, id))
 		}
 		for _, id := range slices.Concat(m.From, m.To) {
@@ -406,7 +399,7 @@ func altered(all kadm.AlterConfigsResponses, err error) error {
 }
 
 // clearThrottles removes what --throttle has set.
-func (a *admin) clearThrottles(ctx context.Context, s *clusterState, plan []replicaMove) error {
+func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Move) error {
 	var brokers []int32
 	for _, b := range s.Brokers {
 		if b.Live {
@@ -415,7 +408,7 @@ func (a *admin) clearThrottles(ctx context.Context, s *clusterState, plan []repl
 	}
 	var topics []string
 	for _, m := range plan {
-		if _, known := s.find(m.Topic, m.Partition); known && !slices.Contains(topics, m.Topic) {
+		if _, known := s.Find(m.Topic, m.Partition); known && !slices.Contains(topics, m.Topic) {
 			topics = append(topics, m.Topic)
 		}
 	}
@@ -439,7 +432,7 @@ type logDirTarget struct {
 	topic, dir        string
 }
 
-func logDirTargets(plan []replicaMove) []logDirTarget {
+func logDirTargets(plan []ops.Move) []logDirTarget {
 	var all []logDirTarget
 	for _, m := range plan {
 		for i, dir := range m.LogDirs {
@@ -453,7 +446,7 @@ func logDirTargets(plan []replicaMove) []logDirTarget {
 
 // moveToLogDirs moves replicas to the log directories that a plan names. A new replica takes some time to appear on its
 // broker, so each request is retried until patience has elapsed.
-func (a *admin) moveToLogDirs(ctx context.Context, plan []replicaMove, patience time.Duration) error {
+func (a *admin) moveToLogDirs(ctx context.Context, plan []ops.Move, patience time.Duration) error {
 	targets := logDirTargets(plan)
 	if len(targets) == 0 {
 		return nil
@@ -485,13 +478,13 @@ func (a *admin) moveToLogDirs(ctx context.Context, plan []replicaMove, patience 
 	return nil
 }
 
-func (a *admin) kafkaVerify(ctx context.Context, s *clusterState, plan []replicaMove, o *kafkaReassign) error {
+func (a *admin) kafkaVerify(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
 	out := a.env.stdout
 	fmt.Fprintln(out, "Status of partition reassignment:")
 	// Any reassignment counts, not only those of the plan, because all of them share the broker-level throttles.
-	moving := slices.ContainsFunc(s.Partitions, func(p clusterPartition) bool { return p.Moving })
+	moving := slices.ContainsFunc(s.Partitions, func(p ops.Partition) bool { return p.Moving })
 	for _, m := range plan {
-		p, known := s.find(m.Topic, m.Partition)
+		p, known := s.Find(m.Topic, m.Partition)
 		switch {
 		case !known:
 			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is  rather than %s.\n", m.Topic, m.Partition, joined(m.To))
@@ -532,10 +525,10 @@ func (a *admin) kafkaVerify(ctx context.Context, s *clusterState, plan []replica
 	return a.clearThrottles(ctx, s, plan)
 }
 
-func (a *admin) kafkaCancel(ctx context.Context, s *clusterState, plan []replicaMove, o *kafkaReassign) error {
-	var chosen []*clusterPartition
+func (a *admin) kafkaCancel(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
+	var chosen []*ops.Partition
 	for _, m := range plan {
-		if p, known := s.find(m.Topic, m.Partition); known {
+		if p, known := s.Find(m.Topic, m.Partition); known {
 			chosen = append(chosen, p)
 		}
 	}
@@ -543,7 +536,7 @@ func (a *admin) kafkaCancel(ctx context.Context, s *clusterState, plan []replica
 	if len(moves) == 0 {
 		fmt.Fprintln(a.env.stdout, "None of the specified partition reassignments are active.")
 	} else {
-		if err := a.reassign(ctx, moves); err != nil {
+		if err := a.cluster().Reassign(ctx, moves); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.stdout, "Successfully cancelled partition reassignment%s for: %s\n", plural(len(moves)), partitionNames(moves))

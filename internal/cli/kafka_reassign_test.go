@@ -7,19 +7,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Reassignments that were started one after the other share the throttles of brokers and topics.
 func TestReassignmentsUnderWayStayThrottled(t *testing.T) {
-	s := &clusterState{Brokers: []clusterBroker{{ID: 1, Live: true}}, index: map[partitionName]int{{"t", 0}: 0, {"t", 1}: 1}, Partitions: []clusterPartition{
+	s := &ops.State{Brokers: []ops.Broker{{ID: 1, Live: true}}, Partitions: []ops.Partition{
 		{Topic: "t", Partition: 0, Replicas: []int32{1, 2}},
 		{Topic: "t", Partition: 1, Replicas: []int32{2, 3}, Moving: true, Origin: []int32{1, 2}},
 	}}
-	done := replicaMove{Topic: "t", Partition: 0, To: []int32{1, 2}}
-	ongoing := replicaMove{Topic: "t", Partition: 1, To: []int32{2, 3}, From: []int32{1, 2}}
-	if got := s.withOngoing([]replicaMove{done}); !reflect.DeepEqual(got, []replicaMove{done, ongoing}) {
+	done := ops.Move{Topic: "t", Partition: 0, To: []int32{1, 2}}
+	ongoing := ops.Move{Topic: "t", Partition: 1, To: []int32{2, 3}, From: []int32{1, 2}}
+	if got := withOngoing(s, []ops.Move{done}); !reflect.DeepEqual(got, []ops.Move{done, ongoing}) {
 		t.Errorf("throttled with --additional: %+v", got)
 	}
 
@@ -32,7 +33,7 @@ func TestReassignmentsUnderWayStayThrottled(t *testing.T) {
 	cancel() // every request to the cluster fails
 	var out bytes.Buffer
 	a := &admin{Client: kadm.NewClient(client), env: &env{stdout: &out}}
-	if err := a.kafkaVerify(ctx, s, []replicaMove{done}, &kafkaReassign{}); err != nil || !strings.Contains(out.String(), "t-0 is completed") {
+	if err := a.kafkaVerify(ctx, s, []ops.Move{done}, &kafkaReassign{}); err != nil || !strings.Contains(out.String(), "t-0 is completed") {
 		t.Errorf("the throttles are taken away: %v\n%s", err, out.String())
 	}
 }

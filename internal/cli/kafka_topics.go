@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // kafkaTopics holds the options of kafka-topics.
@@ -165,7 +165,7 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 	}
 	minISR := map[string]int{}
 	if o.underMin || o.atMin {
-		if minISR, err = minISROf(ctx, a.raw, names); err != nil {
+		if minISR, err = ops.MinISRs(ctx, a.raw, names); err != nil {
 			return err
 		}
 	}
@@ -200,31 +200,6 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 		}
 	}
 	return nil
-}
-
-// minISROf returns min.insync.replicas of each topic.
-func minISROf(ctx context.Context, from kmsg.Requestor, names []string) (map[string]int, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range names {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, name, []string{"min.insync.replicas"}
-		req.Resources = append(req.Resources, r)
-	}
-	resp, err := from.Request(ctx, req)
-	if err != nil {
-		return nil, failed(err, "cannot read settings")
-	}
-	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
-	if err := refusedConfigs(resources); err != nil {
-		return nil, err
-	}
-	out := map[string]int{}
-	for _, r := range resources {
-		for _, c := range r.Configs {
-			out[r.ResourceName], _ = strconv.Atoi(configValue(&c))
-		}
-	}
-	return out, nil
 }
 
 func joined(list []int32) string {

@@ -76,8 +76,8 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 					return false, err
 				case id < 0:
 					v = m.checkControllers()
-				case m.broker(id) == nil && m.Quorum.role(id) == "":
-					return false, m.unknownBroker(id)
+				case m.Broker(id) == nil && m.Quorum.Role(id) == "":
+					return false, unknownBroker(m.State, id)
 				default:
 					v = m.checkBroker(id, o)
 				}

@@ -3,6 +3,8 @@ package cli
 import (
 	"fmt"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // stepVerdict is the answer to the question whether a step of a migration can be taken now.
@@ -20,20 +22,20 @@ type stepOptions struct {
 }
 
 // checkBroker decides whether a broker can be stopped now and started as the other program. It is stricter than
-// [clusterState.restart]: the whole cluster must be healthy, so that any later trouble is known to come from this step.
+// [checkRestart]: the whole cluster must be healthy, so that any later trouble is known to come from this step.
 //
 // A broker that is down already does not stand in its own way, because a step that has failed must be undone.
 func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 	v := stepVerdict{Step: fmt.Sprintf("start broker %d, which is not running", id), Reasons: []string{}, Notes: []string{}}
 	n, down := m.Nodes[id], id
 	switch {
-	case m.Quorum.role(id) != "":
+	case m.Quorum.Role(id) != "":
 		v.Step = fmt.Sprintf("replace node %d", id)
 		v.Reasons = append(v.Reasons, fmt.Sprintf("node %d is a controller: %s", id, controllersTogether))
 		return v
 	case n == nil:
 		// Nothing below is checked for a broker that is down, so the cluster must agree that it is.
-		if slices.ContainsFunc(m.Partitions, func(p clusterPartition) bool { return p.Leader >= 0 && slices.Contains(p.ISR, id) }) {
+		if slices.ContainsFunc(m.Partitions, func(p ops.Partition) bool { return p.Leader >= 0 && slices.Contains(p.ISR, id) }) {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d does not answer this command, but is in sync and may still run", id))
 		}
 	case n.IsOurs:
@@ -53,7 +55,7 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
-	if outage := m.restart(id).Outage; o.allowUnavailable {
+	if outage := checkRestart(m.State, id).Outage; o.allowUnavailable {
 		v.Notes = append(v.Notes, outage...)
 	} else {
 		for _, line := range outage {
@@ -78,7 +80,7 @@ func (m *migration) checkControllers() stepVerdict {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d is not running: start it, or remove it from the cluster", b.ID))
 		case !n.IsOurs:
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d runs Apache Kafka", b.ID))
-		case m.Quorum.role(b.ID) != "":
+		case m.Quorum.Role(b.ID) != "":
 			v.Reasons = append(v.Reasons, fmt.Sprintf("controller %d is a Barnabas already", b.ID))
 		default:
 			for _, d := range n.Dirs {
@@ -132,7 +134,7 @@ func (m *migration) onlyCopies(broker int32) *examples {
 	var only examples
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
-		if slices.Contains(p.Replicas, broker) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != broker && m.isLive(id) }) {
+		if slices.Contains(p.Replicas, broker) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != broker && m.IsLive(id) }) {
 			only.add(p)
 		}
 	}
@@ -156,6 +158,6 @@ func (m *migration) hiddenTopic(n *migratingNode) string {
 	return ""
 }
 
-func (m *migration) isInSync(p *clusterPartition, id int32) bool {
-	return slices.Contains(p.ISR, id) && m.isLive(id)
+func (m *migration) isInSync(p *ops.Partition, id int32) bool {
+	return slices.Contains(p.ISR, id) && m.IsLive(id)
 }

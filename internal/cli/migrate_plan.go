@@ -69,7 +69,7 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 			continue
 		}
 		apache = append(apache, b.ID)
-		if m.Quorum.role(b.ID) != "" {
+		if m.Quorum.Role(b.ID) != "" {
 			obstacles.add(b.ID, "is a controller too. "+controllersTogether+
 				". Move its replicas to other brokers and make it a controller only, or stop the whole cluster and start it with --import")
 		}
@@ -111,7 +111,7 @@ func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
 		p.Next = stepVerdict{Step: "nothing is left to do, the controllers are Barnabas nodes", Go: true, Reasons: []string{}, Notes: []string{}}
 		return
 	}
-	apache = slices.DeleteFunc(slices.Clone(apache), func(id int32) bool { return m.Quorum.role(id) != "" })
+	apache = slices.DeleteFunc(slices.Clone(apache), func(id int32) bool { return m.Quorum.Role(id) != "" })
 	for _, id := range apache {
 		p.Steps = append(p.Steps, fmt.Sprintf("%d. barnabas migrate check %d, then stop Apache Kafka there and start Barnabas on its data. This can be undone.", len(p.Steps)+1, id))
 	}
@@ -130,7 +130,7 @@ func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
 // is a voter is not replaced alone.
 func (m *migration) restartOutage(id int32) []string {
 	v := restartVerdict{Broker: id}
-	m.restartPartitions(&v)
+	checkRestartPartitions(m.State, &v)
 	return v.Outage
 }
 

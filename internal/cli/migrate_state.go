@@ -9,16 +9,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // migration is a snapshot of a KRaft cluster on its way from Apache Kafka to Barnabas. Its methods decide and do no I/O.
 type migration struct {
-	*clusterState                          // Invariant: Quorum is not nil
-	Nodes         map[int32]*migratingNode // the brokers that are live
-	Levels        map[string]int16         // the finalized features
-	TopicKeys     map[string][]string      // by setting that has no effect in Barnabas, the topics that have it
-	Supported     []metadata.FeatureRange  // by this program
+	*ops.State                          // Invariant: Quorum is not nil
+	Nodes      map[int32]*migratingNode // the brokers that are live
+	Levels     map[string]int16         // the finalized features
+	TopicKeys  map[string][]string      // by setting that has no effect in Barnabas, the topics that have it
+	Supported  []metadata.FeatureRange  // by this program
 }
 
 // migratingNode is what a running broker tells about itself.
@@ -43,24 +44,24 @@ const ownKey = "barnabas.shutdown.wait.ms"
 
 // migration reads the state of the cluster and of each live broker.
 func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange) (*migration, error) {
-	s, err := a.state(ctx)
+	s, err := a.cluster().State(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if s.Quorum == nil {
 		return nil, &failure{what: "this cluster keeps its metadata in ZooKeeper", do: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}
 	}
-	m := &migration{clusterState: s, Nodes: map[int32]*migratingNode{}, Levels: map[string]int16{}, Supported: supported}
+	m := &migration{State: s, Nodes: map[int32]*migratingNode{}, Levels: map[string]int16{}, Supported: supported}
 	newest := int64(-2)
 	for _, b := range s.Brokers {
 		if !b.Live {
 			continue
 		}
-		broker, err := a.at(b.Address)
+		broker, err := a.cluster().At(b.Address)
 		if err != nil {
 			return nil, err
 		}
-		answer, err := broker.Request(ctx, apiVersionsRequest())
+		answer, err := broker.Request(ctx, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, failed(err, "cannot read the features of broker %d", b.ID)
 		}
@@ -110,7 +111,7 @@ func (n *migratingNode) readSettings(ctx context.Context, broker kmsg.Requestor,
 			}
 		}
 	}
-	return refusedConfigs(resources)
+	return ops.ConfigsError(resources)
 }
 
 func (n *migratingNode) readDirs(ctx context.Context, broker kmsg.Requestor, id int32) error {
@@ -135,7 +136,7 @@ func (n *migratingNode) readDirs(ctx context.Context, broker kmsg.Requestor, id 
 }
 
 // ineffectiveTopicKeys returns the topics by those of their own settings that have no effect in Barnabas.
-func (a *admin) ineffectiveTopicKeys(ctx context.Context, s *clusterState) (map[string][]string, error) {
+func (a *admin) ineffectiveTopicKeys(ctx context.Context, s *ops.State) (map[string][]string, error) {
 	var keys []string
 	for _, k := range config.Keys(config.ScopeTopic) {
 		if k.Tier != config.TierHonoured {

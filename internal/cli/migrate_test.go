@@ -8,20 +8,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // healthyMigration has the controllers 11 to 13, the brokers 1 to 3 of Apache Kafka 4.4, and a partition on all three.
 func healthyMigration() *migration {
 	m := &migration{
-		clusterState: &clusterState{ID: "test",
-			Quorum:     &clusterQuorum{Leader: 11, Voters: []quorumVoter{{ID: 11, InSync: true}, {ID: 12, InSync: true}, {ID: 13, InSync: true}}},
-			Partitions: []clusterPartition{{Topic: "orders", Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, MinISR: 2}}},
+		State: &ops.State{ID: "test",
+			Quorum:     &ops.Quorum{Leader: 11, Voters: []ops.Voter{{ID: 11, InSync: true}, {ID: 12, InSync: true}, {ID: 13, InSync: true}}},
+			Partitions: []ops.Partition{{Topic: "orders", Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, MinISR: 2}}},
 		Nodes: map[int32]*migratingNode{}, Levels: map[string]int16{metadataVersion: 33, "group.version": 1}, TopicKeys: map[string][]string{},
 		Supported: []metadata.FeatureRange{{Name: metadataVersion, Min: 7, Max: 33}, {Name: "group.version", Max: 1}},
 	}
 	for id := int32(1); id <= 3; id++ {
-		m.Brokers = append(m.Brokers, clusterBroker{ID: id, Live: true})
+		m.Brokers = append(m.Brokers, ops.Broker{ID: id, Live: true})
 		m.Nodes[id] = &migratingNode{MetadataLevel: 33, Dirs: []dirSpace{{Path: "/data", Data: 1 << 30, Total: 100 << 30, Free: 50 << 30}},
 			Settings: map[string]string{"listeners": "CLIENTS://:9092", "listener.security.protocol.map": "CLIENTS:SASL_SSL", "ssl.key.password": "",
 				"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "remote.log.storage.system.enable": "false"}}
@@ -33,7 +34,7 @@ func healthyMigration() *migration {
 type migrationChange func(*migration)
 
 func crashed(id int32) migrationChange {
-	return func(m *migration) { m.broker(id).Live = false; delete(m.Nodes, id) }
+	return func(m *migration) { m.Broker(id).Live = false; delete(m.Nodes, id) }
 }
 
 // fenced is crashed after the controller has noticed it.
@@ -41,7 +42,7 @@ func fenced(id int32) migrationChange {
 	return func(m *migration) {
 		crashed(id)(m)
 		p := &m.Partitions[0]
-		p.ISR = without(p.ISR, []int32{id})
+		p.ISR = ops.Without(p.ISR, []int32{id})
 		p.Leader = p.ISR[0]
 	}
 }
@@ -56,7 +57,7 @@ func replacedBrokers(ids ...int32) migrationChange {
 
 func withPartition(leader int32, replicas, isr []int32, minISR int) migrationChange {
 	return func(m *migration) {
-		m.Partitions = append(m.Partitions, clusterPartition{Topic: "other", Leader: leader, Replicas: replicas, ISR: isr, MinISR: minISR})
+		m.Partitions = append(m.Partitions, ops.Partition{Topic: "other", Leader: leader, Replicas: replicas, ISR: isr, MinISR: minISR})
 	}
 }
 
@@ -120,7 +121,7 @@ func TestMigrationStepIsChecked(t *testing.T) {
 		{name: "controllers", changes: changes{all}, step: controllers},
 		{name: "controllers, with an only replica", changes: changes{all, alone}, step: controllers},
 		{name: "controllers, too early", changes: changes{replacedBrokers(1, 3)}, step: controllers, reasons: []string{"broker 2 runs Apache Kafka"}},
-		{name: "controllers, a registered broker is down", changes: changes{all, func(m *migration) { m.Brokers = append(m.Brokers, clusterBroker{ID: 4}) }},
+		{name: "controllers, a registered broker is down", changes: changes{all, func(m *migration) { m.Brokers = append(m.Brokers, ops.Broker{ID: 4}) }},
 			step: controllers, reasons: []string{"broker 4 is not running"}},
 		{name: "controllers, one is behind", changes: changes{all, voterBehind}, step: controllers, reasons: []string{"controller 13"}},
 		{name: "controllers, a disk has failed", changes: changes{all, func(m *migration) { m.Nodes[2].Dirs[0].Failed = true }}, step: controllers, reasons: []string{"/data of broker 2"}},

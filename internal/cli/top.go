@@ -93,11 +93,11 @@ func (e *env) top(interval time.Duration, times int) error {
 }
 
 func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, error) {
-	state, err := a.state(ctx)
+	state, err := a.cluster().State(ctx)
 	if err != nil {
 		return nil, err
 	}
-	status := state.status()
+	status := statusOf(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
 	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
 		return nil, failed(err, "cannot list offsets")

@@ -19,7 +19,7 @@ var readAtUse = []string{
 	"barnabas.shutdown.wait.ms", "log.message.downconversion.enable", "min.insync.replicas", "transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",
 	// The connection limits take them over with every alteration; broker tests that.
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "barnabas.reassignment.bytes.per.second", "barnabas.catch.up.gently",
-	"barnabas.balance", "barnabas.balance.replace.after.ms", // by cli.Balancer, at each step
+	"barnabas.balance", "barnabas.balance.replace.after.ms", // by balance.Balancer, at each step
 	"unclean.leader.election.enable", "barnabas.drained.brokers", // by the controller, in the metadata
 	"barnabas.scram.users.used", // at the start, in the metadata
 	"max.connection.creation.rate", "max.connections", "max.connections.per.ip", "max.connections.per.ip.overrides",

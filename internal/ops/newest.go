@@ -1,6 +1,7 @@
-package cli
+package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -9,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -17,52 +17,17 @@ import (
 // arbitrary broker could miss the effect of the previous command. This file therefore finds the broker with the newest
 // metadata.
 
-// directly is a requestor that sends requests to the broker at one address. It bypasses the client's own list of brokers,
-// which comes from a single broker and may lack a broker that has just joined.
-type directly struct{ client *kgo.Client }
-
-// Request implements kmsg.Requestor.
-func (d directly) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return d.client.SeedBrokers()[0].RetriableRequest(ctx, req)
-}
-
-// at returns a requestor for the broker at the given address.
-func (a *admin) at(address string) (kmsg.Requestor, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if cl, ok := a.direct[address]; ok {
-		return directly{cl}, nil
-	}
-	cl, err := a.env.connect(kgo.SeedBrokers(address))
-	if err != nil {
-		return nil, err
-	}
-	if a.direct == nil {
-		a.direct = map[string]*kgo.Client{}
-	}
-	a.direct[address] = cl
-	return directly{cl}, nil
-}
-
-// close ends all connections.
-func (a *admin) close() {
-	a.raw.Close()
-	for _, cl := range a.direct {
-		cl.Close()
-	}
-}
-
-// newestTopics lists all topics, by querying the broker with the newest metadata. If this user may not read the state of the
+// NewestTopics lists all topics, by querying the broker with the newest metadata. If this user may not read the state of the
 // metadata quorum, any broker may answer.
-func (a *admin) newestTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
-	quorum, err := a.quorum(ctx)
+func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
+	quorum, err := c.quorum(ctx)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return allTopics(ctx, a.raw)
+		return allTopics(ctx, c.client)
 	}
 	if err != nil {
 		return nil, failed(err, "cannot read the state of the metadata quorum")
 	}
-	_, newest, err := a.brokers(ctx, quorum)
+	_, newest, err := c.brokers(ctx, quorum)
 	if err != nil {
 		return nil, err
 	}
@@ -72,9 +37,9 @@ func (a *admin) newestTopics(ctx context.Context) (*kmsg.MetadataResponse, error
 // brokers lists the registered brokers and checks that each answers: the controller notices a crashed
 // broker only after some seconds. The list comes from the broker with the newest metadata. That broker is
 // returned too, for further requests.
-func (a *admin) brokers(ctx context.Context, quorum *clusterQuorum) ([]clusterBroker, kmsg.Requestor, error) {
+func (c *Cluster) brokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.Requestor, error) {
 	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not answer
-	var newest kmsg.Requestor = a.raw
+	var newest kmsg.Requestor = c.client
 	for asked := int32(-1); ; {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeFencedBrokers = true
@@ -84,28 +49,28 @@ func (a *admin) brokers(ctx context.Context, quorum *clusterQuorum) ([]clusterBr
 			return nil, nil, failed(err, "cannot list brokers")
 		}
 		list := resp.(*kmsg.DescribeClusterResponse)
-		if err := refused(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
+		if err := Refused(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
 			return nil, nil, err
 		}
-		a.askVersions(ctx, list.Brokers, versions)
+		c.askVersions(ctx, list.Brokers, versions)
 		next := newestOf(versions)
 		if quorum == nil { // the versions of different brokers cannot be compared, but the controller has the newest metadata
 			next = list.ControllerID
 		}
 		i := slices.IndexFunc(list.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == next })
 		if next == asked || i < 0 || versions[next] < 0 {
-			return clusterBrokers(list.Brokers, versions), newest, nil
+			return brokersOf(list.Brokers, versions), newest, nil
 		}
 		asked = next
-		if newest, err = a.at(brokerAddress(&list.Brokers[i])); err != nil {
+		if newest, err = c.At(brokerAddress(&list.Brokers[i])); err != nil {
 			return nil, nil, err
 		}
 	}
 }
 
 // askVersions asks each unfenced broker for the version of its metadata, unless versions already has an entry for it.
-func (a *admin) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
-	ctx, cancel := context.WithTimeout(ctx, answerPatience)
+func (c *Cluster) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -118,8 +83,8 @@ func (a *admin) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterR
 		}
 		wg.Go(func() {
 			version := int64(-1)
-			if broker, err := a.at(brokerAddress(&b)); err == nil {
-				if resp, err := broker.Request(ctx, apiVersionsRequest()); err == nil {
+			if broker, err := c.At(brokerAddress(&b)); err == nil {
+				if resp, err := broker.Request(ctx, APIVersionsRequest()); err == nil {
 					// Both Apache's brokers and ours report their metadata offset in this field.
 					version = max(0, resp.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch)
 				}
@@ -148,11 +113,11 @@ func brokerAddress(b *kmsg.DescribeClusterResponseBroker) string {
 	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 }
 
-func clusterBrokers(list []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) []clusterBroker {
-	brokers := make([]clusterBroker, len(list))
+func brokersOf(list []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) []Broker {
+	brokers := make([]Broker, len(list))
 	for i, b := range list {
 		version, asked := versions[b.NodeID]
-		brokers[i] = clusterBroker{ID: b.NodeID, Address: brokerAddress(&b), Live: !b.IsFenced && asked && version >= 0}
+		brokers[i] = Broker{ID: b.NodeID, Address: brokerAddress(&b), Live: !b.IsFenced && asked && version >= 0}
 		if b.Rack != nil {
 			brokers[i].Rack = *b.Rack
 		}
@@ -169,7 +134,7 @@ func allTopics(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse
 	m := resp.(*kmsg.MetadataResponse)
 	for _, t := range m.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil || t.Topic == nil {
-			return nil, failed(err, "cannot read a topic")
+			return nil, failed(cmp.Or(err, errNoAnswer), "cannot read a topic")
 		}
 	}
 	return m, nil

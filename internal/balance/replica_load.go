@@ -1,76 +1,18 @@
-package cli
+package balance
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-const (
-	// The load of a partition is the bytes that producers have written to it in the last loadWindow.
-	loadWindow = time.Hour
-	// leastLoadSlack is the smallest difference in load between two brokers, in bytes, that is worth a move.
-	leastLoadSlack = 256 << 20
-)
-
-// setLoads estimates the loads of partitions from their sizes and the timestamps of their records. It needs no recorded
-// metrics, so it works with any Kafka broker. If the offsets of any partition cannot be read, it sets no loads at all,
-// because that partition would wrongly appear idle.
-func (a *admin) setLoads(ctx context.Context, s *clusterState, now time.Time) error {
-	var topics []string
-	for _, p := range s.Partitions {
-		if p.Size == 0 {
-			continue
-		}
-		if !s.isLive(p.Leader) {
-			return fmt.Errorf("%s-%d has no leader", p.Topic, p.Partition)
-		}
-		topics = append(topics, p.Topic)
-	}
-	if topics = slices.Compact(topics); len(topics) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 3*answerPatience)
-	defer cancel()
-	starts, startErr := a.ListStartOffsets(ctx, topics...)
-	recent, recentErr := a.ListOffsetsAfterMilli(ctx, now.Add(-loadWindow).UnixMilli(), topics...)
-	ends, endErr := a.ListEndOffsets(ctx, topics...)
-	if err := cmp.Or(startErr, recentErr, endErr); err != nil {
-		return err
-	}
-	loads := make([]int64, len(s.Partitions))
-	for i, p := range s.Partitions {
-		if p.Size == 0 {
-			continue
-		}
-		var offsets [3]int64
-		for n, listed := range []kadm.ListedOffsets{starts, recent, ends} {
-			o, known := listed.Lookup(p.Topic, p.Partition)
-			if !known || o.Err != nil {
-				return fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, cmp.Or(o.Err, errors.New("no answer")))
-			}
-			offsets[n] = o.Offset
-		}
-		if start, first, end := offsets[0], offsets[1], offsets[2]; start <= first && first < end {
-			loads[i] = int64(float64(p.Size) * float64(end-first) / float64(end-start))
-		}
-	}
-	for i := range s.Partitions {
-		s.Partitions[i].Load = loads[i]
-	}
-	return nil
-}
+// leastLoadSlack is the smallest difference in load between two brokers, in bytes, that is worth a move.
+const leastLoadSlack = 256 << 20
 
 // loadBalancer evens out the load of brokers. It only makes swaps: a busy broker gives a busy partition to another broker
 // and takes a quieter one in return. The partition counts therefore stay even, in total and for each topic. Depending on the
 // function give, a swap exchanges either replicas or preferred leaderships.
 type loadBalancer struct {
-	plan *replicaPlan
+	plan *Plan
 	load map[int32]int64 // the load of each broker
 
 	// In the functions below, i and j are indexes into plan.partitions. mayGive reports whether partition i can be handed
@@ -153,7 +95,7 @@ func (b *loadBalancer) exchange(busy []int, from, to int32, leastGain int64) boo
 
 // evenLoad swaps replicas until all brokers have about the same write load. A swap is allowed only if the disk usage of each
 // broker stays within b.slack of the mean, or at least gets no further from the mean.
-func (b *balancer) evenLoad() {
+func (b *replicaBalancer) evenLoad() {
 	partitions := b.plan.partitions
 	load := map[int32]int64{}
 	for _, t := range partitions {
@@ -173,11 +115,11 @@ func (b *balancer) evenLoad() {
 	}).even()
 }
 
-// evenLedLoad swaps preferred leaders until the partitions that each broker leads have about the same total load. This
+// evenLeaderLoad swaps preferred leaders until the partitions that each broker leads have about the same total load. This
 // matters because a leader does more work than a follower: it also serves the partition's followers and consumers.
 // preferred[topic][broker] is the number of the topic's partitions that have the broker as their preferred leader.
-func (p *replicaPlan) evenLedLoad(preferred map[string]map[int32]int) {
-	(&loadBalancer{plan: p, load: p.ledLoad(),
+func (p *Plan) evenLeaderLoad(preferred map[string]map[int32]int) {
+	(&loadBalancer{plan: p, load: p.LeaderLoad(),
 		mayGive: func(i int, from, to int32) bool {
 			t := &p.partitions[i]
 			return !t.Moving && slices.Contains(t.Replicas, to) && t.Replicas[0] == from
@@ -192,8 +134,8 @@ func (p *replicaPlan) evenLedLoad(preferred map[string]map[int32]int) {
 	}).even()
 }
 
-// ledLoad returns the load of the partitions that each broker is the preferred leader of.
-func (p *replicaPlan) ledLoad() map[int32]int64 {
+// LeaderLoad returns the load of the partitions that each broker is the preferred leader of.
+func (p *Plan) LeaderLoad() map[int32]int64 {
 	load := map[int32]int64{}
 	for _, t := range p.partitions {
 		if len(t.Replicas) > 0 {
@@ -201,19 +143,4 @@ func (p *replicaPlan) ledLoad() map[int32]int64 {
 		}
 	}
 	return load
-}
-
-// describeLoad returns a message that shows how a plan changes the busiest broker's share of the load. Its arguments are the
-// results of ledLoad before and after the plan. It returns "" if there is no load.
-func describeLoad(before, after map[int32]int64) string {
-	var total int64
-	for _, load := range before {
-		total += load
-	}
-	if total == 0 {
-		return ""
-	}
-	percent := func(load map[int32]int64) float64 { return 100 * float64(largest(load)) / float64(total) }
-	return fmt.Sprintf("load: about %s written in the last hour; largest share on one preferred leader: %.0f %% now, %.0f %% with this plan",
-		size(total), percent(before), percent(after))
 }

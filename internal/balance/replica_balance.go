@@ -1,11 +1,11 @@
-package cli
+package balance
 
 import (
 	"cmp"
 	"slices"
 )
 
-// balancer plans replica moves that give all brokers an equal share. It works toward four goals in order, and a later goal
+// replicaBalancer plans replica moves that give all brokers an equal share. It works toward four goals in order, and a later goal
 // never undoes an earlier one:
 //
 //  1. Each topic has about the same number of replicas on every broker, so that its load is spread.
@@ -15,8 +15,8 @@ import (
 //
 // Before these steps, replicas of a partition that share a rack are moved to racks that have fewer replicas of that
 // partition. No move reduces the number of racks that a partition spans.
-type balancer struct {
-	plan    *replicaPlan
+type replicaBalancer struct {
+	plan    *Plan
 	brokers []int32 // the brokers that may receive replicas
 	bytes   map[int32]int64
 	mean    int64   // the average bytes per broker, which is the target for each broker
@@ -27,12 +27,12 @@ type balancer struct {
 	counts []map[int32]int
 }
 
-// leastSlack is the minimum of balancer.slack, in bytes. Logs change their size all the time, so smaller differences are not
+// leastSlack is the minimum of replicaBalancer.slack, in bytes. Logs change their size all the time, so smaller differences are not
 // worth a copy.
 const leastSlack = 1 << 20
 
-func newBalancer(p *replicaPlan) *balancer {
-	b := &balancer{plan: p, bytes: map[int32]int64{}, topicOf: make([]int, len(p.partitions))}
+func newReplicaBalancer(p *Plan) *replicaBalancer {
+	b := &replicaBalancer{plan: p, bytes: map[int32]int64{}, topicOf: make([]int, len(p.partitions))}
 	for _, broker := range p.brokers {
 		b.brokers = append(b.brokers, broker.ID)
 	}
@@ -58,9 +58,10 @@ func newBalancer(p *replicaPlan) *balancer {
 	return b
 }
 
-// balanceReplicas adds the moves that balance the brokers to the plan. See [balancer] for the goals.
-func (p *replicaPlan) balanceReplicas() {
-	b := newBalancer(p)
+// BalanceReplicas adds the moves that balance the brokers to the plan. It evens out each topic first, then disk usage,
+// replica counts and load; replicaBalancer explains these goals.
+func (p *Plan) BalanceReplicas() {
+	b := newReplicaBalancer(p)
 	for i := range p.partitions {
 		for b.spreadOnce(i) {
 		}
@@ -75,13 +76,13 @@ func (p *replicaPlan) balanceReplicas() {
 
 // mayMove reports whether the replica of partition i may move from one broker to another. The partition must not be in a
 // reassignment, the destination must not have a replica of it, and the move must not make rack sharing worse.
-func (b *balancer) mayMove(i int, from, to int32) bool {
+func (b *replicaBalancer) mayMove(i int, from, to int32) bool {
 	t := &b.plan.partitions[i]
 	return !t.Moving && slices.Contains(t.Replicas, from) && !slices.Contains(t.Replicas, to) &&
 		b.plan.sharedRack(t, from, to) <= b.plan.sharedRack(t, from, from)
 }
 
-func (b *balancer) move(i int, from, to int32) {
+func (b *replicaBalancer) move(i int, from, to int32) {
 	t := &b.plan.partitions[i]
 	b.plan.replace(t, from, to)
 	b.counts[b.topicOf[i]][from]--
@@ -94,7 +95,7 @@ func (b *balancer) move(i int, from, to int32) {
 // replica's current rack. It reports whether it found such a move. Replicas end up in the same rack when a lost broker is
 // replaced while no other broker in its rack is available. Among the possible moves, spreadOnce prefers the one that leaves
 // the topic most evenly spread.
-func (b *balancer) spreadOnce(i int) bool {
+func (b *replicaBalancer) spreadOnce(i int) bool {
 	t, counts := &b.plan.partitions[i], b.counts[b.topicOf[i]]
 	var best []int // the rank of the best move; higher is better
 	var bestFrom, bestTo int32
@@ -108,7 +109,7 @@ func (b *balancer) spreadOnce(i int) bool {
 			if gain <= 0 || b.plan.racks[to] == "" || !b.mayMove(i, from, to) {
 				continue
 			}
-			rank := []int{gain, counts[from] - counts[to], b.plan.replicas[from] - b.plan.replicas[to], bools(from != t.Replicas[0])}
+			rank := []int{gain, counts[from] - counts[to], b.plan.replicas[from] - b.plan.replicas[to], oneIf(from != t.Replicas[0])}
 			if slices.Compare(rank, best) > 0 {
 				best, bestFrom, bestTo = rank, from, to
 			}
@@ -121,7 +122,7 @@ func (b *balancer) spreadOnce(i int) bool {
 }
 
 // evenTopic moves replicas of a topic until the numbers of its replicas on any two brokers differ by at most one.
-func (b *balancer) evenTopic(topic int) {
+func (b *replicaBalancer) evenTopic(topic int) {
 	counts := b.counts[topic]
 	var replicas int
 	var size int64
@@ -142,7 +143,7 @@ func (b *balancer) evenTopic(topic int) {
 // choices is how many candidate partitions evenTopicOnce compares to find the one closest to the topic's average size.
 const choices = 16
 
-func (b *balancer) evenTopicOnce(topic int, counts map[int32]int, average int64, next map[[2]int32]int) bool {
+func (b *replicaBalancer) evenTopicOnce(topic int, counts map[int32]int, average int64, next map[[2]int32]int) bool {
 	order := slices.SortedFunc(slices.Values(b.brokers), func(x, y int32) int {
 		return cmp.Or(cmp.Compare(counts[x], counts[y]), cmp.Compare(b.bytes[x], b.bytes[y]), cmp.Compare(x, y))
 	})
@@ -178,7 +179,7 @@ func (b *balancer) evenTopicOnce(topic int, counts map[int32]int, average int64,
 func abs(n int64) int64 { return max(n, -n) }
 
 // evenBytes moves data from brokers that have more than their share to brokers that have less.
-func (b *balancer) evenBytes() {
+func (b *replicaBalancer) evenBytes() {
 	// Each transfer reduces the difference between two brokers, so the loop would end without the limit. The limit only
 	// bounds the running time.
 	for range 20 * len(b.brokers) {
@@ -188,7 +189,7 @@ func (b *balancer) evenBytes() {
 	}
 }
 
-func (b *balancer) transferOnce() bool {
+func (b *replicaBalancer) transferOnce() bool {
 	order := slices.SortedFunc(slices.Values(b.brokers), func(x, y int32) int { return cmp.Or(cmp.Compare(b.bytes[x], b.bytes[y]), cmp.Compare(x, y)) })
 	for _, to := range order {
 		for _, from := range slices.Backward(order) {
@@ -213,7 +214,7 @@ func (b *balancer) transferOnce() bool {
 
 // transfer moves about amount bytes from one broker to another. It first tries to move single replicas, where that keeps
 // their topics evenly spread. If there is no such replica, it exchanges large partitions for smaller ones of the same topic.
-func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
+func (b *replicaBalancer) transfer(from, to int32, amount int64) (moved bool) {
 	var here, there []int
 	for i := range b.plan.partitions {
 		if b.mayMove(i, from, to) {
@@ -265,13 +266,13 @@ func (b *balancer) transfer(from, to int32, amount int64) (moved bool) {
 
 // evenCounts moves replicas from brokers with many replicas to brokers with few. It skips moves that would unbalance a topic
 // or the brokers' disk usage.
-func (b *balancer) evenCounts() {
+func (b *replicaBalancer) evenCounts() {
 	next := map[[2]int32]int{}
 	for b.evenCountsOnce(next) {
 	}
 }
 
-func (b *balancer) evenCountsOnce(next map[[2]int32]int) bool {
+func (b *replicaBalancer) evenCountsOnce(next map[[2]int32]int) bool {
 	replicas := b.plan.replicas
 	order := slices.SortedFunc(slices.Values(b.brokers), func(x, y int32) int { return cmp.Or(cmp.Compare(replicas[x], replicas[y]), cmp.Compare(x, y)) })
 	for _, to := range order {
@@ -294,10 +295,10 @@ func (b *balancer) evenCountsOnce(next map[[2]int32]int) bool {
 	return false
 }
 
-// balanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any
+// BalanceLeaders changes the order of replicas until each broker is the preferred leader of about as many partitions as any
 // other, in each topic and in total. Then it evens out the load (bytes recently written) of the partitions that each broker
 // leads. It never makes a broker that is drained or down a preferred leader.
-func (p *replicaPlan) balanceLeaders() {
+func (p *Plan) BalanceLeaders() {
 	preferred := map[string]map[int32]int{}
 	for i := range p.partitions {
 		if t := &p.partitions[i]; len(t.Replicas) > 0 {
@@ -328,5 +329,5 @@ func (p *replicaPlan) balanceLeaders() {
 			}
 		}
 	}
-	p.evenLedLoad(preferred)
+	p.evenLeaderLoad(preferred)
 }

@@ -1,22 +1,28 @@
-package cli
+package balance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
 	// A Balancer checks the cluster every busyInterval while it has replicas to move, and every idleInterval otherwise.
 	busyInterval = 5 * time.Second
 	idleInterval = time.Minute
+	// stepTimeout limits the requests of one step together.
+	stepTimeout = 30 * time.Second
 )
 
 // Balancer implements barnabas.balance=auto: it moves replicas to balance the brokers, and re-creates the replicas of
@@ -34,8 +40,8 @@ type Balancer struct {
 	InCharge func() bool
 	Logger   *slog.Logger
 
-	plan    autoPlan
-	refusal string // the last error that was logged
+	plan      autoPlan
+	lastError string // the last error that was logged
 }
 
 // Run balances until ctx ends.
@@ -60,60 +66,75 @@ func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 		b.plan = autoPlan{}
 		return false
 	}
-	e := &env{ctx: ctx, bootstrap: b.Address, stdout: io.Discard, stderr: io.Discard, timeout: 30 * time.Second}
-	var err error
-	if e.conf, err = clientconf.AsNode(c); err == nil {
-		err = e.asking(func(ctx context.Context, a *admin) error {
-			busy, err = b.step(ctx, a, now, c.Broker().Replication.ReplaceAfter)
-			return err
-		})
-	}
-	refusal := ""
+	busy, err := b.connectAndStep(ctx, c, now)
+	lastError := ""
 	if err != nil && ctx.Err() == nil {
-		if refusal = e.explain(err).Error(); refusal != b.refusal {
-			b.Logger.Warn("Cannot balance the cluster; it is tried again later", "err", refusal, "do", "`barnabas cluster balance` shows what would be moved")
+		if lastError = err.Error(); lastError != b.lastError {
+			b.Logger.Warn("Cannot balance the cluster; it is tried again later", "err", lastError, "do", "`barnabas cluster balance` shows what would be moved")
 		}
 	}
-	b.refusal = refusal
+	b.lastError = lastError
 	return busy && err == nil
 }
 
-func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAfter time.Duration) (busy bool, err error) {
-	s, err := a.state(ctx)
+// connectAndStep runs one step on connections of its own, so that it uses the credentials that the broker has now.
+func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now time.Time) (busy bool, err error) {
+	conf, err := clientconf.AsNode(c)
+	if err != nil {
+		return false, err
+	}
+	connect := func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(ops.ClientOptions(stepTimeout), []kgo.Opt{kgo.SeedBrokers(b.Address)}, conf.Kgo(), more)...)
+	}
+	client, err := connect()
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	cluster := ops.NewCluster(client, stepTimeout, connect)
+	defer cluster.Close()
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return b.step(ctx, cluster, now, c.Broker().Replication.ReplaceAfter)
+}
+
+// step reads the state, plans, and starts the next reassignments. The replacement of lost brokers comes before balancing.
+func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time, replaceAfter time.Duration) (busy bool, err error) {
+	s, err := cluster.State(ctx)
 	if err != nil {
 		return false, err
 	}
 	if !s.DrainedKnown {
 		return false, errors.New("it is not known which brokers are drained: the broker's user needs DescribeConfigs on the cluster")
 	}
-	gone := b.plan.noteAway(s, now, replaceAfter)
-	copying := slices.IndexFunc(s.Partitions, func(p clusterPartition) bool { return s.isCopying(&p) })
-	if len(s.replacements(gone, nil)) == 0 {
+	gone := b.plan.noteDown(s, now, replaceAfter)
+	copying := slices.IndexFunc(s.Partitions, func(p ops.Partition) bool { return isCopying(s, &p) })
+	if len(replacements(s, gone, nil)) == 0 {
 		b.plan.heldSince = time.Time{}
 		if copying >= 0 || len(gone) > 0 || !b.plan.wantsBalance(s, now) {
 			return copying >= 0, nil
 		}
 	}
-	replicas, room, err := a.sizesByBroker(ctx)
+	replicas, room, err := cluster.ReplicaSizes(ctx)
 	if err != nil {
 		return false, err
 	}
-	s.setSizes(largestReplicas(replicas))
-	moves, why := s.replacements(gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
+	s.SetSizes(ops.LargestReplicas(replicas))
+	moves, why := replacements(s, gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
 	if len(gone) == 0 {
 		if b.plan.needsPlan(s) {
-			if err := a.setLoads(ctx, s, now); err != nil {
+			if err := cluster.SetLoads(ctx, s, now); err != nil {
 				b.Logger.Info("The load of partitions is not known, so the plan ignores it", "err", err)
 			}
 		}
 		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
 	}
-	next := s.nextMoves(moves, room)
+	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {
 		if p := &s.Partitions[copying]; b.plan.noteHeld(now) {
-			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", numbers(gone), "waiting", len(moves),
+			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", brokerList(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
-					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", reassignmentRateKey, p.Topic, p.Partition))
+					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
 		}
 		return true, nil
 	}
@@ -126,13 +147,22 @@ func (b *Balancer) step(ctx context.Context, a *admin, now time.Time, replaceAft
 	}
 	// Planning can take seconds, and Kafka cannot make a reassignment conditional on the current replicas. So read the state
 	// again just before reassigning, and skip this step if the moves are out of date.
-	later, err := a.state(ctx)
+	later, err := cluster.State(ctx)
 	if err != nil {
 		return false, err
 	}
-	if s.isOutdated(later, next) {
+	if isOutdated(s, later, next) {
 		return true, nil
 	}
-	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", numbers(gone))
-	return true, a.reassign(ctx, next)
+	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", brokerList(gone))
+	return true, cluster.Reassign(ctx, next)
+}
+
+// brokerList formats broker ids for the log: "1,2", or "-" if there are none.
+func brokerList(ids []int32) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = strconv.Itoa(int(id))
+	}
+	return cmp.Or(strings.Join(texts, ","), "-")
 }

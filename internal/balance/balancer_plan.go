@@ -1,8 +1,10 @@
-package cli
+package balance
 
 import (
 	"slices"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 const (
@@ -19,8 +21,8 @@ const (
 
 // autoPlan decides what a [Balancer] moves. It does no I/O.
 type autoPlan struct {
-	// awaySince records, for each broker that has replicas but is down, when it was first seen down.
-	awaySince map[int32]time.Time
+	// downSince records, for each broker that has replicas but is down, when it was first seen down.
+	downSince map[int32]time.Time
 	// heldSince is when the replacement of lost brokers started waiting for other reassignments, or when the last warning
 	// about that was logged. It is zero if no replacement is waiting.
 	heldSince time.Time
@@ -28,28 +30,28 @@ type autoPlan struct {
 	// moves holds the moves of the last plan that may not have been made yet. A plan is completed before a new one is made,
 	// because it swaps partitions between brokers in pairs. A new plan made halfway through a swap could undo the first
 	// half.
-	moves   []replicaMove
+	moves   []ops.Move
 	made    time.Time
 	brokers []int32 // the brokers that could receive replicas when the plan was made
 }
 
-// noteAway records which brokers have replicas but are down. It returns the brokers that have been down for at least
+// noteDown records which brokers have replicas but are down. It returns the brokers that have been down for at least
 // replaceAfter; these count as gone, and their replicas are re-created elsewhere.
-func (p *autoPlan) noteAway(s *clusterState, now time.Time, replaceAfter time.Duration) (gone []int32) {
-	away := map[int32]time.Time{}
+func (p *autoPlan) noteDown(s *ops.State, now time.Time, replaceAfter time.Duration) (gone []int32) {
+	down := map[int32]time.Time{}
 	for _, b := range s.Brokers {
-		if b.Live || !slices.ContainsFunc(s.Partitions, func(t clusterPartition) bool { return slices.Contains(t.Replicas, b.ID) }) {
+		if b.Live || !slices.ContainsFunc(s.Partitions, func(t ops.Partition) bool { return slices.Contains(t.Replicas, b.ID) }) {
 			continue
 		}
-		since, known := p.awaySince[b.ID]
+		since, known := p.downSince[b.ID]
 		if !known {
 			since = now
 		}
-		if away[b.ID] = since; now.Sub(since) >= replaceAfter {
+		if down[b.ID] = since; now.Sub(since) >= replaceAfter {
 			gone = append(gone, b.ID)
 		}
 	}
-	p.awaySince = away
+	p.downSince = down
 	return gone
 }
 
@@ -65,15 +67,15 @@ func (p *autoPlan) noteHeld(now time.Time) (warn bool) {
 
 // isCopying reports whether a partition is being reassigned and the reassignment can make progress. A reassignment that is
 // stuck on a broker that is down does not count, because it would otherwise block the replacement of that broker.
-func (s *clusterState) isCopying(p *clusterPartition) bool {
-	behind := without(p.Replicas, p.ISR)
-	return p.Moving && s.isLive(p.Leader) && (len(behind) == 0 || slices.ContainsFunc(behind, s.isLive))
+func isCopying(s *ops.State, p *ops.Partition) bool {
+	behind := ops.Without(p.Replicas, p.ISR)
+	return p.Moving && s.IsLive(p.Leader) && (len(behind) == 0 || slices.ContainsFunc(behind, s.IsLive))
 }
 
 // receivers returns the brokers that may get replicas.
-func (s *clusterState) receivers() (ids []int32) {
+func receivers(s *ops.State) (ids []int32) {
 	for _, b := range s.Brokers {
-		if b.Live && !slices.Contains(s.excluded(), b.ID) {
+		if b.Live && !slices.Contains(s.Excluded(), b.ID) {
 			ids = append(ids, b.ID)
 		}
 	}
@@ -82,31 +84,31 @@ func (s *clusterState) receivers() (ids []int32) {
 
 // wantsBalance reports whether it is time to balance. It returns false while a broker is down, a replica is out of sync or a
 // reassignment is running, so that balancing does not take disk and network bandwidth from replicas that are catching up.
-func (p *autoPlan) wantsBalance(s *clusterState, now time.Time) bool {
-	if len(p.awaySince) > 0 || slices.ContainsFunc(s.Partitions, func(t clusterPartition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
+func (p *autoPlan) wantsBalance(s *ops.State, now time.Time) bool {
+	if len(p.downSince) > 0 || slices.ContainsFunc(s.Partitions, func(t ops.Partition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
 		return false
 	}
-	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, s.receivers())
+	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, receivers(s))
 }
 
 // needsPlan reports whether a new plan is needed: the last plan has no moves left, or the set of brokers that may receive
 // replicas has changed.
-func (p *autoPlan) needsPlan(s *clusterState) bool {
-	return len(p.moves) == 0 || !slices.Equal(p.brokers, s.receivers())
+func (p *autoPlan) needsPlan(s *ops.State) bool {
+	return len(p.moves) == 0 || !slices.Equal(p.brokers, receivers(s))
 }
 
 // balance returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
-func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
+func (p *autoPlan) balance(s *ops.State, now time.Time) []ops.Move {
 	if p.needsPlan(s) {
-		plan := newReplicaPlan(s.Brokers, s.Partitions, s.excluded()...)
-		plan.balanceReplicas()
-		plan.balanceLeaders()
-		p.moves, p.made, p.brokers = plan.moves(), now, s.receivers()
+		plan := NewPlan(s.Brokers, s.Partitions, s.Excluded()...)
+		plan.BalanceReplicas()
+		plan.BalanceLeaders()
+		p.moves, p.made, p.brokers = plan.Moves(), now, receivers(s)
 	}
 	// Drop the move of a partition that was deleted or whose replicas have changed since the plan was made. In the second
 	// case, either this plan or an operator has already moved it.
-	p.moves = slices.DeleteFunc(p.moves, func(m replicaMove) bool {
-		t, known := s.find(m.Topic, m.Partition)
+	p.moves = slices.DeleteFunc(p.moves, func(m ops.Move) bool {
+		t, known := s.Find(m.Topic, m.Partition)
 		return !known || !slices.Equal(t.Replicas, m.From)
 	})
 	return p.moves
@@ -115,44 +117,44 @@ func (p *autoPlan) balance(s *clusterState, now time.Time) []replicaMove {
 // isOutdated reports whether the moves, which were planned from the state s, are no longer valid in the newer state later.
 // That is the case if a reassignment has started, if a partition in moves has different replicas, or if the set of brokers
 // that may receive replicas has changed.
-func (s *clusterState) isOutdated(later *clusterState, moves []replicaMove) bool {
-	hasBegun := func(t clusterPartition) bool {
-		before, known := s.find(t.Topic, t.Partition)
+func isOutdated(s *ops.State, later *ops.State, moves []ops.Move) bool {
+	hasBegun := func(t ops.Partition) bool {
+		before, known := s.Find(t.Topic, t.Partition)
 		return t.Moving && (!known || !before.Moving)
 	}
-	hasChanged := func(m replicaMove) bool {
-		t, known := later.find(m.Topic, m.Partition)
+	hasChanged := func(m ops.Move) bool {
+		t, known := later.Find(m.Topic, m.Partition)
 		return !known || !slices.Equal(t.Replicas, m.From)
 	}
-	return !slices.Equal(s.receivers(), later.receivers()) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
+	return !slices.Equal(receivers(s), receivers(later)) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
 }
 
 // replacements returns the moves that re-create the replicas of the brokers in gone on other brokers. It skips partitions
 // without a live leader, because there is no broker to copy their records from. room holds the free bytes of each data
 // directory, by broker. A broker with too little space for a replica is chosen only if no broker has enough; nextMoves does
 // not start such a move.
-func (s *clusterState) replacements(gone []int32, room map[int32][]int64) []replicaMove {
-	plan := newReplicaPlan(s.Brokers, s.Partitions, s.excluded()...)
-	_, copying, held := s.usage()
-	plan.fits = func(t *clusterPartition, id int32) bool {
-		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && leavesAFifth(room[id], held[id], copying[id]+plan.gets[id]+t.Size)
+func replacements(s *ops.State, gone []int32, room map[int32][]int64) []ops.Move {
+	plan := NewPlan(s.Brokers, s.Partitions, s.Excluded()...)
+	_, copying, held := usage(s)
+	plan.fits = func(t *ops.Partition, id int32) bool {
+		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && keepsFifthFree(room[id], held[id], copying[id]+plan.gets[id]+t.Size)
 	}
 	for _, id := range gone {
-		plan.drain(id) // a replica stays where it is if no other broker can take it
+		plan.Drain(id) // a replica stays where it is if no other broker can take it
 	}
-	return slices.DeleteFunc(plan.moves(), func(m replicaMove) bool {
-		t, _ := s.find(m.Topic, m.Partition)
-		return !s.isLive(t.Leader)
+	return slices.DeleteFunc(plan.Moves(), func(m ops.Move) bool {
+		t, _ := s.Find(m.Topic, m.Partition)
+		return !s.IsLive(t.Leader)
 	})
 }
 
 // usage returns three maps keyed by broker id: the number of partitions that the broker is copying for reassignments, the
 // total size of these partitions, and the total size of the broker's other replicas.
-func (s *clusterState) usage() (partitions map[int32]int, bytes, held map[int32]int64) {
+func usage(s *ops.State) (partitions map[int32]int, bytes, held map[int32]int64) {
 	partitions, bytes, held = map[int32]int{}, map[int32]int64{}, map[int32]int64{}
 	for _, t := range s.Partitions {
 		for _, id := range t.Replicas {
-			if s.isCopying(&t) && !slices.Contains(t.ISR, id) {
+			if isCopying(s, &t) && !slices.Contains(t.ISR, id) {
 				partitions[id]++
 				bytes[id] += t.Size
 			} else {
@@ -163,10 +165,10 @@ func (s *clusterState) usage() (partitions map[int32]int, bytes, held map[int32]
 	return partitions, bytes, held
 }
 
-// leavesAFifth reports whether a broker would still have a fifth of its space free after receiving more replicas. The
+// keepsFifthFree reports whether a broker would still have a fifth of its space free after receiving more replicas. The
 // argument held is the size of its current replicas, and gets is the size of the new ones. room holds the free bytes of each
 // of its data directories, and must not be empty.
-func leavesAFifth(room []int64, held, gets int64) bool {
+func keepsFifthFree(room []int64, held, gets int64) bool {
 	return slices.Min(room)*int64(len(room))-gets >= (held+gets)/4
 }
 
@@ -175,20 +177,20 @@ func leavesAFifth(room []int64, held, gets int64) bool {
 // replica's size. A broker receives at most half of the free space of that directory, and must keep a fifth of its space
 // free. Nothing is copied from or to a broker that has not reported its disk usage. Copies that are already running count
 // toward the limits, and their partitions are not moved again.
-func (s *clusterState) nextMoves(moves []replicaMove, room map[int32][]int64) (next []replicaMove) {
-	partitions, bytes, held := s.usage()
+func nextMoves(s *ops.State, moves []ops.Move, room map[int32][]int64) (next []ops.Move) {
+	partitions, bytes, held := usage(s)
 	for _, m := range moves {
-		t, _ := s.find(m.Topic, m.Partition)
-		if s.isCopying(t) || slices.ContainsFunc(m.added(), func(id int32) bool {
+		t, _ := s.Find(m.Topic, m.Partition)
+		if isCopying(s, t) || slices.ContainsFunc(m.Added(), func(id int32) bool {
 			if len(room[id]) == 0 || len(room[t.Leader]) == 0 || partitions[id] >= stepPartitions || bytes[id] >= stepBytes {
 				return true
 			}
 			gets := bytes[id] + t.Size
-			return gets > slices.Min(room[id])/2 || !leavesAFifth(room[id], held[id], gets)
+			return gets > slices.Min(room[id])/2 || !keepsFifthFree(room[id], held[id], gets)
 		}) {
 			continue
 		}
-		for _, id := range m.added() {
+		for _, id := range m.Added() {
 			partitions[id]++
 			bytes[id] += t.Size
 		}

@@ -1,0 +1,101 @@
+package ops
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Client sends Kafka requests on behalf of one user. It chooses the version of each request. A *kgo.Client is a Client.
+type Client interface {
+	// Request sends a request that one broker answers.
+	kmsg.Requestor
+	// RequestSharded splits a request among the brokers that must answer it, such as the leaders of its partitions or the
+	// coordinators of its groups. Each shard holds a part of the request, and its response or its error.
+	RequestSharded(context.Context, kmsg.Request) []kgo.ResponseShard
+}
+
+// ClientOptions returns the options of a kgo client for short operations. The client gives up on a request after timeout.
+func ClientOptions(timeout time.Duration) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.ClientID("barnabas"),
+		kgo.DisableClientMetrics(),
+		kgo.DialTimeout(timeout),
+		kgo.RetryTimeout(timeout),
+		kgo.RequestTimeoutOverhead(min(max(timeout, 100*time.Millisecond), 15*time.Minute)), // the range that kgo accepts
+		kgo.RequestRetries(4),
+		// A user is waiting, and the library's first backoff of 250 ms is longer than most commands take.
+		kgo.RetryBackoffFn(func(n int) time.Duration { return min(time.Duration(n)*25*time.Millisecond, 250*time.Millisecond) }),
+		kgo.MetadataMinAge(10 * time.Millisecond),
+	}
+}
+
+// Cluster reads and changes the brokers and replicas of a cluster. It is safe for concurrent use.
+type Cluster struct {
+	client    Client
+	connect   func(...kgo.Opt) (*kgo.Client, error)
+	timeoutMs int32
+
+	mu     sync.Mutex
+	direct map[string]*kgo.Client // clients for single brokers, by address; see At
+}
+
+// NewCluster returns a Cluster that sends its requests through client. The controller may take up to timeout for a change.
+// connect creates a further client of the same user, with additional options; it is called once for each broker that is
+// asked directly. The caller must call Close.
+func NewCluster(client Client, timeout time.Duration, connect func(...kgo.Opt) (*kgo.Client, error)) *Cluster {
+	return &Cluster{
+		client:    client,
+		connect:   connect,
+		timeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)),
+		direct:    map[string]*kgo.Client{},
+	}
+}
+
+// At returns a requestor for the broker at the given address. It bypasses the client's own list of brokers, which comes
+// from a single broker and may lack a broker that has just joined.
+func (c *Cluster) At(address string) (kmsg.Requestor, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cl, ok := c.direct[address]; ok {
+		return brokerRequestor{cl}, nil
+	}
+	cl, err := c.connect(kgo.SeedBrokers(address))
+	if err != nil {
+		return nil, err
+	}
+	c.direct[address] = cl
+	return brokerRequestor{cl}, nil
+}
+
+// Close ends the connections to single brokers. The client that was given to NewCluster stays open.
+func (c *Cluster) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, cl := range c.direct {
+		cl.Close()
+	}
+	clear(c.direct)
+}
+
+// brokerRequestor sends requests to the seed broker of its client.
+type brokerRequestor struct{ client *kgo.Client }
+
+// Request implements kmsg.Requestor.
+func (r brokerRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.client.SeedBrokers()[0].RetriableRequest(ctx, req)
+}
+
+// request sends a request and returns the response as type T.
+func request[T kmsg.Response](ctx context.Context, to kmsg.Requestor, req kmsg.Request) (T, error) {
+	resp, err := to.Request(ctx, req)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	return resp.(T), nil
+}

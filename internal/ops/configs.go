@@ -1,0 +1,86 @@
+package ops
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// MinISRs returns min.insync.replicas of each topic.
+func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[string]int, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, name := range names {
+		r := kmsg.NewDescribeConfigsRequestResource()
+		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, name, []string{"min.insync.replicas"}
+		req.Resources = append(req.Resources, r)
+	}
+	resp, err := from.Request(ctx, req)
+	if err != nil {
+		return nil, failed(err, "cannot read settings")
+	}
+	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
+	if err := ConfigsError(resources); err != nil {
+		return nil, err
+	}
+	out := map[string]int{}
+	for _, r := range resources {
+		for _, entry := range r.Configs {
+			if entry.Value != nil {
+				out[r.ResourceName], _ = strconv.Atoi(*entry.Value)
+			}
+		}
+	}
+	return out, nil
+}
+
+// drained returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
+// not authorized or the broker is Apache Kafka.
+func (c *Cluster) drained(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	r := kmsg.NewDescribeConfigsRequestResource()
+	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey}
+	req.Resources = append(req.Resources, r)
+	answer, err := newest.Request(ctx, req)
+	if err != nil {
+		return nil, false, failed(err, "cannot read which brokers are drained")
+	}
+	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
+	for _, r := range resources {
+		if r.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+			return nil, false, nil
+		}
+		for _, entry := range r.Configs {
+			if entry.Name != metadata.DrainedBrokersKey {
+				continue
+			}
+			if entry.Value == nil { // Apache's brokers do not show values of keys that they do not know
+				return nil, false, nil
+			}
+			ids = metadata.ParseDrainedBrokers(*entry.Value)
+		}
+	}
+	return ids, true, ConfigsError(resources)
+}
+
+// ConfigsError returns the first error in a DescribeConfigs response.
+func ConfigsError(resources []kmsg.DescribeConfigsResponseResource) error {
+	for i := range resources {
+		r := &resources[i]
+		if err := Refused(r.ErrorCode, r.ErrorMessage, "cannot read settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DescribeResource names a resource that has settings, for a message: "topic orders", or "all brokers".
+func DescribeResource(kind kmsg.ConfigResourceType, name string) string {
+	if kind == kmsg.ConfigResourceTypeBroker && name == "" {
+		return "all brokers"
+	}
+	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(kind.String(), "_CONFIG"), "_", " ")) + " " + name
+}

@@ -1,0 +1,90 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The timestamps with which [ListOffsets] asks for the log start offset and for the high watermark.
+const (
+	EarliestOffset = -2
+	LatestOffset   = -1
+)
+
+// errNoAnswer is the error of a partition or group that is missing from a response.
+var errNoAnswer = errors.New("no answer")
+
+// ListedOffset is the answer of a partition's leader to ListOffsets.
+type ListedOffset struct {
+	Offset int64 // -1 if Err is set, or if all records are older than the timestamp
+	Err    error
+}
+
+// ListedOffsets has an entry for each partition that was asked for, so a failure never looks like offset 0.
+type ListedOffsets map[protocol.TopicPartition]ListedOffset
+
+// ListOffsets asks the leader of each partition for the offset of the first record at or after a timestamp. The timestamp
+// is in milliseconds since 1970, or it is EarliestOffset or LatestOffset. No partition may be named twice.
+func ListOffsets(ctx context.Context, client Client, partitions []protocol.TopicPartition, timestamp int64) ListedOffsets {
+	listed := make(ListedOffsets, len(partitions))
+	if len(partitions) == 0 {
+		return listed
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = -1
+	for _, name := range slices.SortedFunc(slices.Values(partitions), compareNames) {
+		listed[name] = ListedOffset{Offset: -1, Err: errNoAnswer}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
+		}
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = name.Partition, timestamp
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+				for _, p := range t.Partitions {
+					listed[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ListedOffset{Offset: -1, Err: shard.Err}
+				}
+			}
+			continue
+		}
+		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				o := ListedOffset{Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)}
+				if o.Err == nil && o.Offset < 0 && timestamp < 0 { // every log has a start and an end
+					o.Err = errNoAnswer
+				}
+				if o.Err != nil {
+					o.Offset = -1
+				}
+				listed[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = o
+			}
+		}
+	}
+	return listed
+}
+
+// unreachable returns one of the errors if no broker has answered for any partition, and nil otherwise.
+func (l ListedOffsets) unreachable() (err error) {
+	for _, o := range l {
+		if o.Err == nil || errors.As(o.Err, new(*kerr.Error)) {
+			return nil
+		}
+		err = o.Err
+	}
+	return err
+}
+
+// compareNames orders partitions by topic and number.
+func compareNames(a, b protocol.TopicPartition) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}

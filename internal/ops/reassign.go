@@ -1,0 +1,127 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Move changes the replica list of a partition. Some moves just reorder the list, to change the preferred leader.
+type Move struct {
+	Topic     string   `json:"topic"`
+	Partition int32    `json:"partition"`
+	To        []int32  `json:"replicas"`
+	From      []int32  `json:"from,omitempty"`
+	LogDirs   []string `json:"log_dirs,omitempty"` // set only in plans of kafka-reassign-partitions
+}
+
+// Added returns the brokers that get a new replica.
+func (m *Move) Added() []int32 { return Without(m.To, m.From) }
+
+// Name returns the topic and number of the partition that moves.
+func (m *Move) Name() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+}
+
+// ReassignmentRateKey is the setting that limits how fast each broker copies the replicas that reassignments give it.
+const ReassignmentRateKey = "barnabas.reassignment.bytes.per.second"
+
+// reassignedAtOnce is the maximum number of partitions per request. Apache Kafka's controller accepts at most 10,000 changes
+// at a time.
+const reassignedAtOnce = 1000
+
+// Reassign starts the moves with AlterPartitionReassignments requests, and does not wait for the copies. The error joins
+// one error for each move that was refused; the other moves have started.
+func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
+	var errs []error
+	for some := range slices.Chunk(moves, reassignedAtOnce) {
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.TimeoutMillis = c.timeoutMs
+		for _, m := range some {
+			p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
+			p.Partition, p.Replicas = m.Partition, m.To
+			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
+				t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+				t.Topic = m.Topic
+				req.Topics = append(req.Topics, t)
+			}
+			t := &req.Topics[len(req.Topics)-1]
+			t.Partitions = append(t.Partitions, p)
+		}
+		resp, err := request[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.client, req)
+		if err != nil {
+			return failed(err, "cannot reassign partitions")
+		}
+		if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				errs = append(errs, Refused(p.ErrorCode, p.ErrorMessage, "cannot reassign %s-%d", t.Topic, p.Partition))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// ongoing holds the original and the target replicas of a partition that is being reassigned.
+type ongoing struct{ origin, target []int32 }
+
+// reassignments returns the partitions that are being reassigned.
+func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoing, error) {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.TimeoutMillis = c.timeoutMs
+	answer, err := newest.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := answer.(*kmsg.ListPartitionReassignmentsResponse)
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return nil, err
+	}
+	targets := map[protocol.TopicPartition]ongoing{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoing{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
+		}
+	}
+	return targets, nil
+}
+
+// Elect sends ElectLeaders requests for the partitions. kind is the request's election type: 0 for preferred leaders, 1 for
+// unclean elections. The error joins one error for each partition whose election failed.
+func (c *Cluster) Elect(ctx context.Context, kind int8, partitions []protocol.TopicPartition) error {
+	var errs []error
+	for some := range slices.Chunk(partitions, reassignedAtOnce) {
+		req := kmsg.NewPtrElectLeadersRequest()
+		req.ElectionType, req.TimeoutMillis = kind, c.timeoutMs
+		for _, p := range some {
+			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+				t := kmsg.NewElectLeadersRequestTopic()
+				t.Topic = p.Topic
+				req.Topics = append(req.Topics, t)
+			}
+			t := &req.Topics[len(req.Topics)-1]
+			t.Partitions = append(t.Partitions, p.Partition)
+		}
+		resp, err := request[*kmsg.ElectLeadersResponse](ctx, c.client, req)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			return failed(err, "cannot elect leaders")
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode != kerr.ElectionNotNeeded.Code {
+					errs = append(errs, Refused(p.ErrorCode, p.ErrorMessage, "cannot elect a leader of %s-%d", t.Topic, p.Partition))
+				}
+			}
+		}
+	}
+	return errors.Join(errs...)
+}

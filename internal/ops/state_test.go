@@ -1,0 +1,35 @@
+package ops
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// endingMove is a cluster in which a move from broker 1 to 2 ends right after the first request for metadata.
+type endingMove struct{ ended bool }
+
+func (c *endingMove) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp := req.ResponseKind()
+	switch resp := resp.(type) {
+	case *kmsg.MetadataResponse:
+		c.ended = true
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{2, 1}}}}}
+	case *kmsg.ListPartitionReassignmentsResponse:
+		if !c.ended {
+			resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
+				{Replicas: []int32{2, 1}, AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}}}}
+		}
+	}
+	return resp, nil
+}
+
+// A plan that saw both replicas would replace that of broker 1 again, and the partition would keep one too many.
+func TestMoveThatEndsWhileTheStateIsReadAddsNoReplica(t *testing.T) {
+	_, all, err := (&Cluster{}).partitions(t.Context(), &endingMove{})
+	if err != nil || !slices.Equal(all[0].Replicas, []int32{2}) {
+		t.Errorf("%+v, %v", all, err)
+	}
+}
