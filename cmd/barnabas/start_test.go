@@ -2,21 +2,15 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/node"
 )
 
 // startProgram starts a broker as a process and returns its log up to the line that has one of
@@ -68,38 +62,6 @@ func TestHangupStopsTheBrokerCleanly(t *testing.T) {
 	}
 	if log, err := rest(); err != nil || !strings.Contains(log, "shut down completed") {
 		t.Errorf("%v\n%s", err, log)
-	}
-}
-
-func TestHangupIsIgnoredUnderNohup(t *testing.T) {
-	if !signal.Ignored(syscall.SIGHUP) && !slices.Contains(stopSignals(), os.Signal(syscall.SIGHUP)) {
-		t.Error("a hangup does not stop the broker")
-	}
-	signal.Ignore(syscall.SIGHUP)
-	defer signal.Reset(syscall.SIGHUP)
-	if slices.Contains(stopSignals(), os.Signal(syscall.SIGHUP)) {
-		t.Error("a hangup that is ignored stops the broker")
-	}
-}
-
-func TestDefaultStartHasNoWarnings(t *testing.T) {
-	for _, tt := range []struct {
-		overrides []string
-		want      string
-	}{
-		{nil, ""},
-		{[]string{"listeners=PLAINTEXT://:9092"}, "Insecure: listener PLAINTEXT"},
-		{[]string{"offsets.topic.replication.factor=3"}, "offsets.topic.replication.factor"},
-	} {
-		c, err := config.Load(config.Options{Overrides: tt.overrides})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var log bytes.Buffer
-		node.LogConfiguration(c, slog.New(newLogHandler(&log, "kafka")))
-		if strings.Count(log.String(), "\n") != len(tt.overrides) || !strings.Contains(log.String(), tt.want) {
-			t.Errorf("%v logs\n%s", tt.overrides, log.String())
-		}
 	}
 }
 

@@ -14,29 +14,14 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"os/signal"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
-
-const usage = `Usage: barnabas debug bundle [server.properties] [flags]
-
-Collect diagnostic data in one file: the node's configuration, the state of the cluster, metrics, the newest
-lines of the log, and profiles of the process. Run it on the broker's machine, as the broker's user or root. Passwords
-and records are left out; names of topics, groups and users, and addresses are included.
-
-Flags:
-      --log FILE              a log file of the broker; may be repeated (default: the journal of barnabas.service)
-      --bootstrap-server LIST connect to these brokers, with $BARNABAS_COMMAND_CONFIG (default: log in as this broker)
-  -f, --file FILE             write to this file, which must not exist (default: barnabas-debug-TIME.tar.gz)
-  -h, --help                  show this help
-`
 
 const (
 	patience    = 30 * time.Second // time limit for reading each part
@@ -50,20 +35,18 @@ type part struct {
 	read func(ctx context.Context) ([]byte, error)
 }
 
-// Run runs `barnabas debug` and returns the exit code. The argument program is the path of this executable, which Run calls
-// to collect some of the parts.
-func Run(args []string, program string, stdout, stderr io.Writer) int {
-	file, output, bootstrap, logs, err := parse(args)
-	if errors.Is(err, errHelp) {
-		fmt.Fprint(stdout, usage)
-		return 0
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "barnabas debug: %v\n\n%s", err, usage)
-		return 2
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+// Options say what [Create] collects, and where it writes.
+type Options struct {
+	ConfigFile string   // the node's server.properties; may be empty
+	Output     string   // the archive, which must not exist; if empty, a name with the time in the working directory
+	Bootstrap  string   // brokers to connect to; if empty, the commands log in as the node
+	Logs       []string // log files; if empty, the journal of barnabas.service
+	Program    string   // the path of this executable, which is called to collect some of the parts
+}
+
+// Create writes the archive and prints its name. It names the parts that it could not collect on stderr; they are no error.
+func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
+	file, output := o.ConfigFile, o.Output
 	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
 	if err != nil { // doctor.txt reports these errors in full
 		fmt.Fprintln(stderr, "barnabas debug: the configuration has errors, so the parts that depend on it are left out:", err)
@@ -74,62 +57,18 @@ func Run(args []string, program string, stdout, stderr io.Writer) int {
 	}
 	f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		fmt.Fprintln(stderr, "barnabas debug:", err)
-		return 1
+		return err
 	}
-	missing, err := write(ctx, f, parts(c, file, program, bootstrap, logs))
+	missing, err := write(ctx, f, parts(c, file, o.Program, o.Bootstrap, o.Logs))
 	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(output)
-		fmt.Fprintln(stderr, "barnabas debug:", err)
-		return 1
+		return err
 	}
 	for _, m := range missing {
 		fmt.Fprintln(stderr, "barnabas debug: could not collect", m)
 	}
 	fmt.Fprintf(stdout, "%s has no passwords and no records. Look at it before you send it: it names topics, groups, users and addresses.\n", output)
-	return 0
-}
-
-var errHelp = errors.New("help")
-
-func parse(args []string) (file, output, bootstrap string, logs []string, err error) {
-	if len(args) > 0 && (args[0] == "-h" || args[0] == "--help") {
-		return "", "", "", nil, errHelp
-	}
-	if len(args) == 0 || args[0] != "bundle" {
-		return "", "", "", nil, errors.New("the only command is: bundle")
-	}
-	for args = args[1:]; len(args) > 0; args = args[1:] {
-		name, value, inline := strings.Cut(args[0], "=")
-		switch name {
-		case "-h", "--help":
-			return "", "", "", nil, errHelp
-		case "--log", "--bootstrap-server", "-f", "--file":
-			if !inline {
-				if len(args) == 1 {
-					return "", "", "", nil, fmt.Errorf("%s needs a value", name)
-				}
-				value, args = args[1], args[1:]
-			}
-			switch name {
-			case "--log":
-				logs = append(logs, value)
-			case "--bootstrap-server":
-				bootstrap = value
-			default:
-				output = value
-			}
-		default:
-			if strings.HasPrefix(name, "-") {
-				return "", "", "", nil, fmt.Errorf("unknown flag %s", name)
-			}
-			if file != "" {
-				return "", "", "", nil, fmt.Errorf("expected one configuration file, got %s and %s", file, args[0])
-			}
-			file = args[0]
-		}
-	}
-	return file, output, bootstrap, logs, nil
+	return nil
 }
 
 // parts returns the files of the archive. Each part is read independently, so one failure does not affect the other parts.

@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -55,97 +53,40 @@ type Streams struct {
 	Getenv         func(string) string
 }
 
-// Run runs one command line, without the program's name, and returns the exit code. The first argument may be the name of a
-// Kafka tool.
-func Run(args []string, s Streams) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	e := &env{ctx: ctx, stdin: s.Stdin, stdout: s.Stdout, stderr: s.Stderr, getenv: s.Getenv}
-	if len(args) > 0 {
-		if tool := ToolName(args[0]); tool != "" {
-			return e.runTool(tool, args[1:])
-		}
-	}
-	return e.exitCode(e.dispatch(args))
+func newEnv(s Streams) *env {
+	return &env{ctx: context.Background(), stdin: s.Stdin, stdout: s.Stdout, stderr: s.Stderr, getenv: s.Getenv}
 }
 
-// Has reports whether name is a command of this package.
-func Has(name string) bool {
-	return name == completeCommand || ToolName(name) != "" || slices.ContainsFunc(root().sub, func(c *command) bool { return c.name == name })
+// cancelOnSignal makes SIGINT and SIGTERM cancel e.ctx, until stop is called.
+func (e *env) cancelOnSignal() (stop func()) {
+	e.ctx, stop = signal.NotifyContext(e.ctx, os.Interrupt, syscall.SIGTERM)
+	return stop
 }
 
-// Usage is the part of the program's help that names the commands of this package.
-func Usage() string {
-	var b strings.Builder
-	for _, c := range root().sub {
-		fmt.Fprintf(&b, "  barnabas %-19s %s\n", c.name, c.summary)
-	}
-	return b.String()
-}
-
-// root is the tree of commands.
+// root declares the tree of administration commands.
 func root() *command {
 	return &command{name: "barnabas", sub: []*command{
 		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
-		aclCommand(), userCommand(), tokenCommand(), certCommand(), completionCommand(),
+		aclCommand(), userCommand(), tokenCommand(), certCommand(),
 	}}
 }
 
-func (e *env) dispatch(args []string) error {
-	if len(args) > 0 && args[0] == completeCommand {
-		e.complete(args[1:])
-		return nil
+// run runs a command whose flags are set. It prints the command's error, and returns nil or an [ExitCode].
+func (e *env) run(c *command, path string, args []string) error {
+	if e.output != "table" && e.output != "json" {
+		return badUsage("-o must be table or json, not %q", e.output)
 	}
-	return e.run(root(), args)
-}
-
-// run finds the command that args name, reads its flags and runs it.
-func (e *env) run(c *command, args []string) error {
-	path := c.name
-	for len(c.sub) > 0 {
-		if len(args) == 0 || isHelp(args[0]) {
-			if len(args) == 0 && c.name != "barnabas" {
-				fmt.Fprint(e.stderr, c.help(path))
-				return errSilentUsage
-			}
-			fmt.Fprint(e.stdout, c.help(path))
-			return nil
-		}
-		next := c.find(args[0])
-		if next == nil {
-			return &usageError{path: path, message: fmt.Sprintf("there is no command %q; there are %s", args[0], strings.Join(c.subNames(), ", "))}
-		}
-		c, args = next, args[1:]
-		path += " " + c.name
-	}
-	f := &flagSet{}
-	e.globalFlags(f)
-	if c.flags != nil {
-		c.flags(f)
-	}
-	positional, err := f.parse(args)
-	if errors.Is(err, errHelp) {
-		fmt.Fprint(e.stdout, c.help(path))
-		return nil
-	}
-	if err == nil {
-		err = c.checkArgs(positional)
-	}
-	if err == nil && e.output != "table" && e.output != "json" {
-		err = fmt.Errorf("-o must be table or json, not %q", e.output)
-	}
-	if err != nil {
-		return &usageError{path: path, message: err.Error()}
-	}
-	err = c.run(e, positional)
+	stop := e.cancelOnSignal()
+	defer stop()
+	err := c.run(e, args)
 	var usage *usageError
 	if errors.As(err, &usage) && usage.path == "" {
 		usage.path = path
 	}
-	return err
+	return Exit(e.exitCode(err))
 }
 
-// globalFlags adds the flags that every command has.
+// globalFlags adds the flags that every administration command has.
 func (e *env) globalFlags(f *flagSet) {
 	e.bootstrap, e.output, e.timeout = e.getenv("BARNABAS_BOOTSTRAP"), "table", 10*time.Second
 	e.commandConfig = e.getenv("BARNABAS_COMMAND_CONFIG")
@@ -168,12 +109,10 @@ func (e *env) exitCode(err error) int {
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.Is(err, errSilentUsage):
-		return exitUsage
 	case errors.Is(err, platform.ErrBrokenPipe):
 		return exitError // the program that read our output closed the pipe: no need for a message
 	case errors.As(err, &usage):
-		fmt.Fprintf(e.stderr, "%s: %s\nSee: %s --help\n", usage.path, usage.message, usage.path)
+		printUsageError(e.stderr, usage.path, usage)
 		return exitUsage
 	case errors.Is(err, errFound):
 		return exitFound

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/spf13/cobra"
 )
 
-// command is a node in the tree of commands. It has either subcommands or a run function.
+// command declares an administration command. It has either subcommands or a run function.
 type command struct {
 	name    string
 	args    string // its positional arguments, as help shows them
@@ -23,10 +25,8 @@ type command struct {
 }
 
 var (
-	errHelp        = errors.New("help")
-	errSilentUsage = errors.New("usage") // causes exit code 2; the usage has already been printed
-	errFound       = errors.New("found") // causes exit code 4; the findings have already been printed
-	errShown       = errors.New("shown") // an error that has been printed
+	errFound = errors.New("found") // causes exit code 4; the findings have already been printed
+	errShown = errors.New("shown") // an error that has been printed
 )
 
 // usageError reports an invalid command line.
@@ -39,73 +39,43 @@ func badUsage(format string, args ...any) error {
 	return &usageError{message: fmt.Sprintf(format, args...)}
 }
 
-func isHelp(arg string) bool { return arg == "-h" || arg == "--help" || arg == "help" }
-
-func (c *command) find(name string) *command {
-	for _, sub := range c.sub {
-		if sub.name == name {
-			return sub
-		}
+// build returns the command as a cobra command. If args begins with the name of a subcommand, the others are left out.
+func (c *command) build(s Streams, args []string) *cobra.Command {
+	cmd := &cobra.Command{Use: strings.TrimSpace(c.name + " " + c.args), Short: c.summary, Long: c.detail}
+	if len(c.sub) > 0 {
+		cmd.AddCommand(buildNeeded(c.sub, s, args)...)
+		return cmd
 	}
-	return nil
-}
-
-func (c *command) subNames() []string {
-	var names []string
-	for _, sub := range c.sub {
-		if sub.summary != "" {
-			names = append(names, sub.name)
-		}
-	}
-	return names
-}
-
-func (c *command) checkArgs(args []string) error {
-	switch {
-	case len(args) < c.minArgs:
-		return fmt.Errorf("it needs %s", c.args)
-	case c.maxArgs >= 0 && len(args) > c.maxArgs:
-		return fmt.Errorf("%q is one argument too many", args[c.maxArgs])
-	}
-	return nil
-}
-
-// allFlags returns the command's own flags, followed by the global flags.
-func (c *command) allFlags() *flagSet {
+	e := newEnv(s)
 	f := &flagSet{}
 	if c.flags != nil {
 		c.flags(f)
 	}
-	(&env{getenv: func(string) string { return "" }}).globalFlags(f)
-	return f
+	e.globalFlags(f)
+	for i := range f.flags {
+		d := &f.flags[i]
+		d.addTo(cmd.Flags())
+		if d.complete != "" {
+			cmd.RegisterFlagCompletionFunc(d.name, e.completer(d.complete))
+		}
+	}
+	if len(c.complete) > 0 {
+		cmd.ValidArgsFunction = e.argumentCompleter(c.complete)
+	}
+	cmd.Args = ArgCount(c.minArgs, c.maxArgs)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return e.run(c, cmd.CommandPath(), args) }
+	return cmd
 }
 
-func (c *command) help(path string) string {
-	var b strings.Builder
-	if len(c.sub) > 0 {
-		fmt.Fprintf(&b, "Usage: %s COMMAND\n\n", path)
-		for _, sub := range c.sub {
-			fmt.Fprintf(&b, "  %-16s %s\n", sub.name, sub.summary)
+// buildNeeded builds the command that args begins with. If there is none, it builds all commands.
+func buildNeeded(commands []*command, s Streams, args []string) (built []*cobra.Command) {
+	for _, c := range commands {
+		if len(args) > 0 && c.name == args[0] {
+			return []*cobra.Command{c.build(s, args[1:])}
 		}
-		fmt.Fprintf(&b, "\n%s COMMAND --help tells more.\n", path)
-		return b.String()
 	}
-	fmt.Fprintf(&b, "Usage: %s", path)
-	if c.args != "" {
-		fmt.Fprintf(&b, " %s", c.args)
+	for _, c := range commands {
+		built = append(built, c.build(s, nil))
 	}
-	fmt.Fprintf(&b, " [flags]\n\n%s.\n", c.summary)
-	if c.detail != "" {
-		fmt.Fprintf(&b, "\n%s\n", strings.TrimSpace(c.detail))
-	}
-	b.WriteString("\nFlags:\n")
-	f := c.allFlags()
-	width := 0
-	for i := range f.flags {
-		width = max(width, len(f.flags[i].spelled()))
-	}
-	for i := range f.flags {
-		fmt.Fprintf(&b, "  %-*s  %s\n", width, f.flags[i].spelled(), f.flags[i].usage)
-	}
-	return b.String()
+	return built
 }

@@ -1,8 +1,9 @@
 // Package cli implements the administration commands of the barnabas program: topic, group, config, produce, consume,
 // cluster, and Apache Kafka's own tools under their own names.
 //
-// A [command] is a node of a tree that is built when it is needed; help, completion and
-// dispatch all read the tree. A call builds one [env], opens at most one client, and
+// [Run] runs the program's one command tree, on cobra; help, completion, docs/cli.md and dispatch all read it. Package
+// nodecmd has the tree's commands that run or inspect a node. A [command] declares an administration command, and becomes a
+// cobra command only when it is needed. A call has one [env], opens at most one client, and
 // returns an exit code. Results are plain structs, shown as a table or as JSON; what went
 // wrong is a [failure], which says what, why and what to do about it.
 //

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"bytes"
@@ -7,6 +7,11 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // update writes docs/cli.md: go test ./internal/cli -run Document -update
@@ -39,43 +44,54 @@ const referenceMark = "<!-- From here on written by go test ./internal/cli -run 
 
 // reference is the help of every command.
 func reference() []byte {
-	var b bytes.Buffer
-	b.WriteString("\n## Reference\n\nEvery command has these flags:\n\n```\n")
-	flagLines(&b, (&command{}).allFlags().flags)
-	b.WriteString("```\n")
-	var walk func(c *command, path string)
-	walk = func(c *command, path string) {
-		for _, sub := range c.sub {
-			walk(sub, path+" "+sub.name)
-		}
-		if len(c.sub) > 0 {
+	var commands bytes.Buffer
+	var common *pflag.FlagSet
+	visitCommands(wholeTree(), func(cmd *cobra.Command) {
+		if cmd.HasSubCommands() {
+			if cmd.HasParent() && cmd.Long != "" {
+				fmt.Fprintf(&commands, "\n### %s\n\n```\n%s\n```\n", cmd.CommandPath(), strings.TrimSpace(cmd.Long))
+			}
 			return
 		}
-		summary := strings.ToUpper(c.summary[:1]) + c.summary[1:]
-		fmt.Fprintf(&b, "\n### %s\n\n%s.\n", path, summary)
-		if c.detail != "" {
-			fmt.Fprintf(&b, "\n```\n%s\n```\n", strings.TrimSpace(c.detail))
+		fmt.Fprintf(&commands, "\n### %s\n\n%s.\n", cmd.CommandPath(), strings.ToUpper(cmd.Short[:1])+cmd.Short[1:])
+		if cmd.Long != "" {
+			fmt.Fprintf(&commands, "\n```\n%s\n```\n", strings.TrimSpace(cmd.Long))
 		}
-		fmt.Fprintf(&b, "\n```\n%s\n", strings.TrimSpace(path+" "+c.args))
-		var own []flagDef
-		for _, f := range c.allFlags().flags {
-			if !f.global {
-				own = append(own, f)
-			}
+		usage := cmd.Parent().CommandPath() + " " + cmd.Use
+		if flags := selectFlags(cmd, true); flags.HasFlags() {
+			common = flags
+			usage += " [common flags]"
 		}
-		flagLines(&b, own)
-		b.WriteString("```\n")
-	}
-	walk(root(), "barnabas")
-	return b.Bytes()
+		fmt.Fprintf(&commands, "\n```\n%s\n%s```\n", usage, selectFlags(cmd, false).FlagUsages())
+	})
+	return fmt.Appendf(nil, "\n## Reference\n\nThe common flags are:\n\n```\n%s```\n%s", common.FlagUsages(), commands.Bytes())
 }
 
-func flagLines(b *bytes.Buffer, flags []flagDef) {
-	width := 0
-	for i := range flags {
-		width = max(width, len(flags[i].spelled()))
+// selectFlags returns a command's common flags or its own flags, without --help.
+func selectFlags(cmd *cobra.Command, common bool) *pflag.FlagSet {
+	selected := pflag.NewFlagSet("", pflag.ContinueOnError)
+	selected.SortFlags = false
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if _, isCommon := f.Annotations[cli.CommonFlag]; isCommon == common && f.Name != "help" {
+			selected.AddFlag(f)
+		}
+	})
+	return selected
+}
+
+// wholeTree builds all commands of the program. pflag panics if a command has a flag twice.
+func wholeTree() *cobra.Command {
+	s := cli.Streams{Getenv: func(string) string { return "" }}
+	return cli.Tree(nil, s, nodecmd.Commands(nil, s, "")...)
+}
+
+// visitCommands calls visit for cmd and every command below it that is not hidden.
+func visitCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
+	if cmd.Hidden {
+		return
 	}
-	for i := range flags {
-		fmt.Fprintf(b, "  %-*s  %s\n", width, flags[i].spelled(), flags[i].usage)
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		visitCommands(sub, visit)
 	}
 }

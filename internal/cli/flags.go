@@ -1,17 +1,18 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/spf13/pflag"
 )
 
-// flagSet reads a command line in the manner of GNU: --name value, --name=value, -n value,
-// -nvalue, flags and arguments in any order, -- before arguments that begin with a dash.
+// flagSet declares the flags of a command and binds them to variables. pflag parses them (see [flagDef.addTo]), except for
+// the Kafka tools.
 type flagSet struct {
 	flags  []flagDef
 	global bool // flags added now are global ones
@@ -24,20 +25,9 @@ type flagDef struct {
 	value    string // placeholder of its value; "" for a switch
 	usage    string
 	global   bool
-	given    bool // the flag was given on the command line
+	given    bool // the flag was given on the command line of a Kafka tool
 	set      func(string) error
 	complete string // the shell completions of the value; see command.complete
-}
-
-func (d *flagDef) spelled() string {
-	s := "    --" + d.name
-	if d.short != 0 {
-		s = "-" + string(d.short) + ", --" + d.name
-	}
-	if d.value != "" {
-		s += " " + d.value
-	}
-	return s
 }
 
 func (f *flagSet) add(name string, short byte, value, usage string, set func(string) error) {
@@ -107,94 +97,44 @@ func (f *flagSet) duration(p *time.Duration, name string, short byte, value, usa
 	})
 }
 
-func (f *flagSet) long(name string) *flagDef {
-	for i := range f.flags {
-		if f.flags[i].name == name {
-			return &f.flags[i]
-		}
+// addTo declares the flag in a pflag set.
+func (d *flagDef) addTo(flags *pflag.FlagSet) {
+	short := ""
+	if d.short != 0 {
+		short = string(d.short)
 	}
-	return nil
+	usage := strings.ReplaceAll(d.usage, "`", "'") // pflag takes text in back quotes for the placeholder
+	flag := flags.VarPF(&flagValue{def: d}, d.name, short, usage)
+	if d.value == "" {
+		flag.NoOptDefVal = "true"
+	}
+	if d.global {
+		flag.Annotations = map[string][]string{CommonFlag: nil}
+	}
 }
 
-func (f *flagSet) short(c byte) *flagDef {
-	for i := range f.flags {
-		if f.flags[i].short == c && c != 0 {
-			return &f.flags[i]
-		}
-	}
-	return nil
+// flagValue is a flagDef as a [pflag.Value].
+type flagValue struct {
+	def   *flagDef
+	texts []string // the values on the command line
 }
 
-// parse sets the flags and returns the positional arguments.
-func (f *flagSet) parse(args []string) (positional []string, err error) {
-	for i := 0; i < len(args); i++ {
-		arg := args[i]
-		if arg == "--" {
-			return append(positional, args[i+1:]...), nil
-		}
-		if len(arg) < 2 || arg[0] != '-' {
-			positional = append(positional, arg)
-			continue
-		}
-		if arg == "--help" || arg == "-h" {
-			return nil, errHelp
-		}
-		var d *flagDef
-		var value string
-		var has bool
-		if name, ok := strings.CutPrefix(arg, "--"); ok {
-			name, value, has = strings.Cut(name, "=")
-			d = f.long(name)
-		} else {
-			d = f.short(arg[1])
-			value = arg[2:]
-			has = value != ""
-			if d != nil && d.value == "" && has && value[0] != '=' {
-				// Several switches in one word: -ei is -e -i.
-				if err := d.set(""); err != nil {
-					return nil, err
-				}
-				args[i] = "-" + value
-				i--
-				continue
-			}
-			value = strings.TrimPrefix(value, "=")
-		}
-		if d == nil {
-			return nil, fmt.Errorf("there is no flag %s%s", arg, f.nearest(arg))
-		}
-		d.given = true
-		if d.value != "" && !has {
-			if i++; i == len(args) {
-				return nil, fmt.Errorf("%s needs a value: %s", arg, d.value)
-			}
-			value = args[i]
-		}
-		if err := d.set(value); err != nil {
-			return nil, fmt.Errorf("--%s: %w", d.name, err)
-		}
-	}
-	return positional, nil
+// Set implements pflag.Value.
+func (v *flagValue) Set(text string) error {
+	v.texts = append(v.texts, text)
+	return v.def.set(text)
 }
 
-// nearest returns a "did you mean" hint for an unknown flag, or "" if no flag has a similar name.
-func (f *flagSet) nearest(arg string) string {
-	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-	if len(name) < 2 {
+// String implements pflag.Value. It returns the last value on the command line, or "".
+func (v *flagValue) String() string {
+	if len(v.texts) == 0 {
 		return ""
 	}
-	best, distance := "", len(name)/2+1
-	for i := range f.flags {
-		d := config.EditDistance(name, f.flags[i].name, distance)
-		if strings.HasPrefix(f.flags[i].name, name) {
-			d = 0
-		}
-		if d < distance {
-			best, distance = f.flags[i].name, d
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return "; did you mean --" + best + "?"
+	return v.texts[len(v.texts)-1]
 }
+
+// Type implements pflag.Value. Help shows it as the placeholder of the value.
+func (v *flagValue) Type() string { return cmp.Or(v.def.value, "bool") }
+
+// GetSlice implements cobra.SliceValue, so that completion offers a flag again after it was given.
+func (v *flagValue) GetSlice() []string { return v.texts }

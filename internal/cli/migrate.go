@@ -4,30 +4,26 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/spf13/cobra"
 )
 
-// RunMigrate runs `barnabas migrate plan` or `barnabas migrate check` for a cluster in KRaft mode, and returns the exit code.
-// args begins with the name of the command. supported are the feature levels of this program's broker.
-func RunMigrate(args []string, supported []metadata.FeatureRange, s Streams) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	e := &env{ctx: ctx, stdin: s.Stdin, stdout: s.Stdout, stderr: s.Stderr, getenv: s.Getenv}
-	return e.exitCode(e.run(&command{name: "barnabas migrate", sub: []*command{migratePlanCommand(supported), migrateCheckCommand(supported)}}, args))
+// MigrateCommands returns `barnabas migrate plan` and `barnabas migrate check` for a cluster in KRaft mode. supported are the
+// feature levels of this program's broker.
+func MigrateCommands(s Streams, supported []metadata.FeatureRange) (plan, check *cobra.Command) {
+	return migratePlanCommand(supported).build(s, nil), migrateCheckCommand(supported).build(s, nil)
 }
 
 func migratePlanCommand(supported []metadata.FeatureRange) *command {
 	return &command{
-		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "Say what a move of a running KRaft cluster to Barnabas does, and what will not work",
+		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "say what a move of a running cluster to Barnabas does, and what will not work",
 		detail: `
 The command changes nothing. Brokers tell their settings, but controllers do not: name the controllers' files to
 have them checked too. The exit code is 0 if there is no obstacle and the next step can be taken now, and 4 if not.
-For a cluster on ZooKeeper, see 'barnabas migrate --help'.`,
+With one server.properties that sets zookeeper.connect, it shows the progress of that cluster's migration, and the
+next step; see 'barnabas migrate --help'.`,
 		run: func(e *env, args []string) error {
 			files, err := readSettingsFiles(args)
 			if err != nil {
@@ -52,7 +48,7 @@ func migrateCheckCommand(supported []metadata.FeatureRange) *command {
 	var wait time.Duration
 	var o stepOptions
 	return &command{
-		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "Say whether a broker, or the controllers, can be replaced now",
+		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "say whether a broker, or the controllers, can be replaced now",
 		detail: `
 Run it before a broker of Apache Kafka is replaced by Barnabas, before the way back, and before the controllers
 are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,

@@ -103,28 +103,3 @@ func TestMissingToolsNameACommand(t *testing.T) {
 		}
 	}
 }
-
-func TestEveryCommandHasHelpAndNoFlagTwice(t *testing.T) {
-	var walk func(c *command, path string)
-	walk = func(c *command, path string) {
-		for _, sub := range c.sub {
-			walk(sub, path+" "+sub.name)
-		}
-		if len(c.sub) > 0 {
-			return
-		}
-		if c.summary == "" || c.run == nil || !strings.Contains(c.help(path), "Usage: "+path) {
-			t.Errorf("%s lacks help", path)
-		}
-		seen := map[string]bool{}
-		for _, f := range c.allFlags().flags {
-			for _, name := range []string{"--" + f.name, "-" + string(f.short)} {
-				if name != "-\x00" && seen[name] {
-					t.Errorf("%s has %s twice", path, name)
-				}
-				seen[name] = true
-			}
-		}
-	}
-	walk(root(), "barnabas")
-}

@@ -2,16 +2,15 @@
 package devcluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,12 +20,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/owner"
 	"github.com/barnabas-broker/barnabas/internal/probe"
 )
-
-const usage = `Usage: barnabas dev-cluster [flags]
-
-Runs a cluster on this machine until it is interrupted. Its data is kept for the next run.
-
-`
 
 // secretName is the file in the cluster's directory that holds the secret that the nodes share (barnabas.cluster.secret).
 const secretName = "cluster.secret"
@@ -43,28 +36,17 @@ type cluster struct {
 	stdout  io.Writer
 }
 
-// Run implements `barnabas dev-cluster`. It returns the exit code.
-func Run(args []string, stdout, stderr io.Writer) int {
-	c := cluster{stdout: stdout}
-	flags := flag.NewFlagSet("dev-cluster", flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	flags.IntVar(&c.nodes, "nodes", 3, "number of brokers, up to 9")
-	flags.IntVar(&c.port, "port", 9092, "port of the first broker; the others use the next ports, controllers +100, consoles +200")
-	flags.StringVar(&c.dir, "dir", defaultDir(), "directory of configurations, data and logs")
-	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
-	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
-		return 0
-	} else if err != nil || flags.NArg() > 0 || c.nodes < 1 || c.nodes > 9 {
-		flags.Usage()
-		return 2
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := c.run(ctx); err != nil {
-		fmt.Fprintln(stderr, "barnabas dev-cluster:", err)
-		return 1
-	}
-	return 0
+// Options describe a cluster.
+type Options struct {
+	Nodes int    // the number of brokers, from 1 to 9
+	Port  int    // the port of the first broker; the others use the next ports, controllers +100, consoles +200
+	Dir   string // the directory of configurations, data and logs; if empty, a fixed one among the temporary files
+}
+
+// Run runs a cluster until ctx ends or all its brokers have exited.
+func Run(ctx context.Context, o Options, stdout io.Writer) error {
+	c := cluster{dir: cmp.Or(o.Dir, defaultDir()), nodes: o.Nodes, port: o.Port, stdout: stdout}
+	return c.run(ctx)
 }
 
 func (c *cluster) run(ctx context.Context) (err error) {

@@ -22,8 +22,8 @@ func TestDirectoryOfAnotherUserIsRefused(t *testing.T) {
 		t.Skip("only root can give a directory to another user")
 	}
 	var output bytes.Buffer
-	if code := Run(nil, &output, &output); code != 1 || !strings.Contains(output.String(), "another user") {
-		t.Errorf("exit code %d: %s", code, output.String())
+	if err := Run(t.Context(), Options{Nodes: 3, Port: 9092}, &output); err == nil || !strings.Contains(err.Error(), "another user") {
+		t.Errorf("%v: %s", err, output.String())
 	}
 	if _, err := os.Stat(filepath.Join(dir, secretName)); err == nil {
 		t.Error("the secret has been written there")

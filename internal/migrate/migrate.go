@@ -5,51 +5,19 @@ package migrate
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/owner"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
-
-const usage = `Usage: barnabas migrate COMMAND [flags] [ARGUMENTS]
-
-Move a running cluster of Apache Kafka to Barnabas, broker by broker.
-
-For a cluster in KRaft mode; barnabas migrate COMMAND --help tells more:
-
-  plan                      say what will happen, and what will not work
-  check BROKER|controllers  say whether this step can be taken now
-
-For a cluster on ZooKeeper: barnabas migrate COMMAND [flags] server.properties
-server.properties is a broker's file and must set zookeeper.connect. Nothing in ZooKeeper is changed.
-
-  plan      show the progress of the migration, and the next step
-  copy      when all brokers have stopped: copy the metadata from ZooKeeper, for this broker to start without it
-  cancel    delete the copy; possible until a broker has started without ZooKeeper
-  verify    compare the metadata in ZooKeeper with that of the running cluster
-  offsets   commit the offsets that old consumers keep in ZooKeeper (/consumers), unless the cluster has them
-
-Flags:
-      --bootstrap-server ADDRESSES   for verify and offsets: brokers to connect to (default: localhost:9092)
-      --command-config FILE          for verify and offsets: client properties file
-      --timeout DURATION             time limit for the command (default: 1m)
-  -h, --help                         show this help
-
-The exit code is 0 if the next step can be done, or nothing differs.
-`
 
 // command holds the options of one invocation of `barnabas migrate`.
 type command struct {
@@ -59,61 +27,35 @@ type command struct {
 	stdout        io.Writer
 }
 
-// errReported means that the command has failed and has already printed the reason.
-var errReported = errors.New("reported")
+// ErrReported means that a step has failed and has already printed the reason.
+var ErrReported = errors.New("reported")
 
-// Run implements `barnabas migrate`. It returns the exit code.
-func Run(args []string, stdout, stderr io.Writer) int {
-	if len(args) == 0 || args[0] == "-h" || args[0] == "--help" {
-		fmt.Fprint(stdout, usage)
-		return 0
-	}
-	if args[0] == "check" || args[0] == "plan" && !namesZooKeeper(args[len(args)-1]) {
-		return cli.RunMigrate(args, broker.SupportedFeatures(), cli.Streams{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Getenv: os.Getenv})
-	}
-	c := command{stdout: stdout}
-	run := map[string]func(*command, context.Context) error{"plan": (*command).plan, "copy": (*command).copy, "cancel": (*command).cancel, "verify": (*command).verify, "offsets": (*command).offsets}[args[0]]
-	if run == nil {
-		fmt.Fprintf(stderr, "barnabas migrate: unknown command %q\nSee: barnabas migrate --help\n", args[0])
-		return 2
-	}
-	flags := flag.NewFlagSet("migrate", flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	flags.Usage = func() { fmt.Fprint(stderr, usage) }
-	flags.StringVar(&c.bootstrap, "bootstrap-server", "", "")
-	flags.StringVar(&c.commandConfig, "command-config", "", "")
-	timeout := flags.Duration("timeout", time.Minute, "")
-	if err := flags.Parse(args[1:]); errors.Is(err, flag.ErrHelp) {
-		return 0
-	} else if err != nil {
-		return 2
-	}
-	if flags.NArg() != 1 {
-		fmt.Fprint(stderr, "barnabas migrate: name one server.properties\nSee: barnabas migrate --help\n")
-		return 2
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, *timeout)
-	defer cancel()
-	var err error
-	if c.config, err = config.Load(config.Options{File: flags.Arg(0), Environ: os.Environ(), SecureListeners: true}); err == nil {
-		err = c.becomeBroker(args[0])
-	}
-	if err == nil {
-		err = run(&c, ctx)
-	}
-	if err != nil && !errors.Is(err, errReported) {
-		fmt.Fprintln(stderr, "barnabas migrate:", err)
-	}
-	if err != nil {
-		return 1
-	}
-	return 0
+// Options are the inputs of a step.
+type Options struct {
+	ConfigFile    string // a broker's server.properties, which sets zookeeper.connect
+	Bootstrap     string // for verify and offsets: brokers to connect to; if empty, localhost:9092
+	CommandConfig string // for verify and offsets: a file of client properties; may be empty
 }
 
-// namesZooKeeper reports whether path is a properties file that sets zookeeper.connect.
-func namesZooKeeper(path string) bool {
+// Run runs one step of a migration: plan, copy, cancel, verify or offsets. It returns nil if the next step can be done, or
+// nothing differs.
+func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
+	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, stdout: stdout}
+	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.offsets}[step]
+	if run == nil {
+		return fmt.Errorf("there is no step %q", step)
+	}
+	if c.config, err = config.Load(config.Options{File: o.ConfigFile, Environ: os.Environ(), SecureListeners: true}); err != nil {
+		return err
+	}
+	if err := c.becomeBroker(step); err != nil {
+		return err
+	}
+	return run(ctx)
+}
+
+// NamesZooKeeper reports whether path is a properties file that sets zookeeper.connect.
+func NamesZooKeeper(path string) bool {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return false
@@ -149,7 +91,7 @@ func (c *command) plan(ctx context.Context) error {
 	text, isReady := planOf(ctx, m, isListening)
 	fmt.Fprint(c.stdout, text)
 	if !isReady {
-		return errReported
+		return ErrReported
 	}
 	return nil
 }

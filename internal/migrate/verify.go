@@ -45,7 +45,7 @@ func (c *command) verify(ctx context.Context) error {
 	}
 	if len(lost)+len(added) > 0 {
 		fmt.Fprintf(c.stdout, "%d entries are the same, %d differ.\n", len(here)-len(lost), len(lost)+len(added))
-		return errReported
+		return ErrReported
 	}
 	fmt.Fprintf(c.stdout, "%s\nAll %d entries are the same.\n", summary(m), len(here))
 	return nil

@@ -10,29 +10,11 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
-
-const usage = `Usage: barnabas test-broker [--brokers N] [--as RELEASE] [--override KEY=VALUE]...
-
-Run a broker for tests, as a child of the test process. When it is ready, it prints one line of JSON:
-the bootstrap address, the listeners' addresses, and the address of the control API, which makes requests fail, causes
-events, moves the clock and empties the broker. docs/testing.md has examples in four languages.
-
-The broker listens on free loopback ports and keeps its data in a temporary directory. It ends, and removes the
-data, when its standard input is closed, when its parent process is gone, and on SIGTERM, SIGINT and SIGHUP.
-
-Flags:
-      --brokers N             run a cluster of 1 to 9 brokers in this process; events such as a new leader need 3
-      --as RELEASE            offer the API versions of this Apache Kafka release, 0.8.0 to 4.4, such as 2.8
-      --override KEY=VALUE    set a configuration key; may be repeated
-  -h, --help                  show this help
-`
 
 // started is the line of JSON that the command prints when the broker is ready.
 type started struct {
@@ -42,61 +24,22 @@ type started struct {
 	Control   string            `json:"control"`   // URL of the control API
 }
 
-// Run is the command. It returns the exit code.
-func Run(args []string, stdin *os.File, stdout, stderr io.Writer) int {
-	overrides, err := parse(args)
-	if errors.Is(err, errHelp) {
-		fmt.Fprint(stdout, usage)
-		return 0
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "barnabas test-broker: %v\nSee: barnabas test-broker --help\n", err)
-		return 2
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	defer stop()
-	if err := run(ctx, overrides, stdin, stdout); err != nil {
-		fmt.Fprintln(stderr, "barnabas test-broker:", err)
-		return 1
-	}
-	return 0
-}
-
-var errHelp = errors.New("help")
-
 // foreign lists the settings that cannot be overridden, because the test broker would then use existing data or join another
 // cluster.
 var foreign = map[string]bool{"log.dir": true, "log.dirs": true, "metadata.log.dir": true, "zookeeper.connect": true,
 	"process.roles": true, "controller.quorum.voters": true, "controller.quorum.bootstrap.servers": true}
 
-func parse(args []string) (overrides []string, err error) {
-	for i := 0; i < len(args); i++ {
-		flag, value, hasValue := strings.Cut(args[i], "=")
-		needs := map[string]string{"--brokers": "a number", "--as": "a release, such as 2.8", "--override": "key=value"}[flag]
-		switch {
-		case args[i] == "-h" || args[i] == "--help":
-			return nil, errHelp
-		case needs == "":
-			return nil, fmt.Errorf("unknown argument %s", args[i])
-		case !hasValue && i+1 == len(args):
-			return nil, fmt.Errorf("%s needs %s", flag, needs)
-		case !hasValue:
-			i++
-			value = args[i]
-		}
-		if flag != "--override" {
-			value = flag[2:] + "=" + value
-		}
-		if key, _, _ := strings.Cut(value, "="); foreign[strings.TrimSpace(key)] {
-			return nil, fmt.Errorf("%s cannot be set: this broker joins no other cluster, and its data is in a new directory, which it removes when it ends", key)
-		}
-		overrides = append(overrides, value)
+// CheckOverride returns an error if an override, of the form key=value, is not allowed for a test broker.
+func CheckOverride(override string) error {
+	if key, _, _ := strings.Cut(override, "="); foreign[strings.TrimSpace(key)] {
+		return fmt.Errorf("%s cannot be set: this broker joins no other cluster, and its data is in a new directory, which it removes when it ends", key)
 	}
-	return overrides, nil
+	return nil
 }
 
-// run runs a broker until ctx ends, standard input is closed, or the parent process exits.
-func run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) (err error) {
+// Run runs a broker until ctx ends, standard input is closed, or the parent process exits. The overrides are options of
+// brokertest.Open that have passed [CheckOverride].
+func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go awaitEnd(ctx, cancel, stdin)

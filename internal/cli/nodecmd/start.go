@@ -1,4 +1,4 @@
-package main
+package nodecmd
 
 import (
 	"context"
@@ -11,22 +11,52 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
-// start runs a broker until a signal stops it.
-func start(args []string, stdout, stderr io.Writer) int {
-	options, imports, err := parseStart(args)
-	if errors.Is(err, errHelp) {
-		fmt.Fprint(stdout, startUsage)
-		return 0
+func startCommand(s cli.Streams, version string) *cobra.Command {
+	var f configFlags
+	cmd := &cobra.Command{
+		Use: "start [server.properties]", Short: "start a broker; this is also what barnabas without a command does",
+		Long: `
+Without a file the broker listens on port 9092 and stores its data in /var/lib/barnabas (root)
+or ~/.local/share/barnabas. A server.properties of Apache Kafka works as it is. docs/config.md lists all keys.
+Data directories of Apache Kafka in KRaft mode are converted only with --import; the exit code is 78 without it.`,
+		Args:        cli.ArgCount(0, 1),
+		Annotations: map[string]string{cli.UsageExitCode: "1"}, // as kafka-server-start.sh
+		RunE: func(_ *cobra.Command, args []string) error {
+			return cli.Exit(start(f.options(args), f.imports, version, s.Stdout, s.Stderr))
+		},
 	}
-	if err != nil {
-		fmt.Fprintf(stderr, "barnabas start: %v\nSee: barnabas start --help\n", err)
-		return 1
-	}
+	f.addTo(cmd.Flags())
+	return cmd
+}
+
+// configFlags are the flags that start and doctor share.
+type configFlags struct {
+	overrides []string
+	env       bool
+	imports   bool // data directories of Apache Kafka may be converted
+}
+
+func (f *configFlags) addTo(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.overrides, "override", nil, "set a configuration key, as `KEY=VALUE`; may be repeated; takes precedence over the file and --env")
+	flags.BoolVar(&f.env, "env", false, "take configuration keys from KAFKA_* variables, as Kafka's container images do:\nKAFKA_LOG_RETENTION_HOURS=24 sets log.retention.hours")
+	flags.BoolVar(&f.imports, "import", false, "convert data directories of Apache Kafka, which cannot use them afterwards; has no\neffect on those of Barnabas")
+}
+
+// options returns where the configuration comes from. args is empty or has the path of a server.properties.
+func (f *configFlags) options(args []string) config.Options {
+	return config.Options{File: optionalArg(args), Overrides: f.overrides, MapEnvironment: f.env}
+}
+
+// start runs a broker until a signal stops it, and returns the exit code.
+func start(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
 	if options.MapEnvironment {
@@ -60,7 +90,7 @@ func start(args []string, stdout, stderr io.Writer) int {
 	}
 	limitMemory(logger)
 	go returnMemory(ctx)
-	err = node.Run(ctx, node.Options{Config: c, Version: versionString(), Logger: logger, Loggers: registry, Import: imports}, besideBroker)
+	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports}, besideBroker)
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err)
 		fmt.Fprintln(stderr, "barnabas:", err)
@@ -87,37 +117,6 @@ func stopSignals() []os.Signal {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	return signals
-}
-
-var errHelp = errors.New("help")
-
-// parseStart parses the arguments of `barnabas start`: a properties file and overrides, as for kafka-server-start.sh. The
-// result imports is true if --import allows the conversion of Apache Kafka's data directories.
-func parseStart(args []string) (o config.Options, imports bool, err error) {
-	for i := 0; i < len(args); i++ {
-		switch arg := args[i]; {
-		case arg == "--override":
-			if i++; i == len(args) {
-				return o, imports, errors.New("--override needs key=value")
-			}
-			o.Overrides = append(o.Overrides, args[i])
-		case strings.HasPrefix(arg, "--override="):
-			o.Overrides = append(o.Overrides, strings.TrimPrefix(arg, "--override="))
-		case arg == "--env":
-			o.MapEnvironment = true
-		case arg == "--import":
-			imports = true
-		case arg == "-h" || arg == "--help":
-			return o, imports, errHelp
-		case strings.HasPrefix(arg, "-"):
-			return o, imports, fmt.Errorf("unknown flag %s", arg)
-		case o.File != "":
-			return o, imports, fmt.Errorf("expected one configuration file, got %s and %s", o.File, arg)
-		default:
-			o.File = arg
-		}
-	}
-	return o, imports, nil
 }
 
 func explainConfigError(stderr io.Writer, err error) {

@@ -1,28 +1,28 @@
-package main
+package nodecmd
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
 // serverStart is kafka-server-start.sh: [-daemon] server.properties [--override key=value]... With
 // -daemon the broker runs in the background and its log goes to $LOG_DIR/kafkaServer.out, by default
 // in the directory logs below the working directory.
-func serverStart(args []string, stdout, stderr io.Writer) int {
+func serverStart(args []string, s cli.Streams, version string) int {
 	if len(args) == 0 {
-		fmt.Fprintln(stderr, "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*")
+		fmt.Fprintln(s.Stderr, "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*")
 		return 1
 	}
 	if args[0] != "-daemon" {
-		return start(args, stdout, stderr)
+		return cli.Run(append([]string{"start"}, args...), s, startCommand(s, version))
 	}
 	if err := startInBackground(args[1:]); err != nil {
-		fmt.Fprintln(stderr, "kafka-server-start:", err)
+		fmt.Fprintln(s.Stderr, "kafka-server-start:", err)
 		return 1
 	}
 	return 0

@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func helpCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "help [COMMAND...]", Short: "show the help of a command",
+		RunE: func(cmd *cobra.Command, args []string) error { return showHelp(cmd.Root(), args) },
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			parent, _, _ := cmd.Root().Find(args)
+			return withPrefix(subcommandNames(parent), prefix), cobra.ShellCompDirectiveNoFileComp
+		},
+	}
+}
+
+// showHelp prints the help of the command that path names below parent.
+func showHelp(parent *cobra.Command, path []string) error {
+	cmd, rest, err := parent.Find(path)
+	if err != nil {
+		return err
+	}
+	if len(rest) > 0 && cmd.HasSubCommands() {
+		return unknownCommand(cmd, rest[0])
+	}
+	return cmd.Help()
+}
+
+func writeHelp(w io.Writer, cmd *cobra.Command) {
+	path := cmd.CommandPath()
+	if cmd.HasSubCommands() {
+		fmt.Fprintf(w, "Usage: %s COMMAND\n", path)
+	} else {
+		fmt.Fprintf(w, "Usage: %s\n\n%s.\n", cmd.UseLine(), strings.ToUpper(cmd.Short[:1])+cmd.Short[1:])
+	}
+	if cmd.Long != "" {
+		fmt.Fprintf(w, "\n%s\n", strings.TrimSpace(cmd.Long))
+	}
+	if !cmd.HasSubCommands() {
+		fmt.Fprintf(w, "\nFlags:\n%s", cmd.Flags().FlagUsages())
+		return
+	}
+	fmt.Fprintln(w)
+	for _, sub := range cmd.Commands() {
+		if !sub.Hidden {
+			fmt.Fprintf(w, "  %-16s %s\n", sub.Name(), sub.Short)
+		}
+	}
+	fmt.Fprintf(w, "\n%s COMMAND --help tells more.\n", path)
+}
+
+func subcommandNames(cmd *cobra.Command) (names []string) {
+	for _, sub := range cmd.Commands() {
+		if !sub.Hidden {
+			names = append(names, sub.Name())
+		}
+	}
+	return names
+}
+
+// ArgCount accepts from least to most positional arguments. If most is -1, there is no upper limit.
+func ArgCount(least, most int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) < least:
+			return badUsage("it needs %s", strings.TrimPrefix(cmd.Use, cmd.Name()+" "))
+		case most >= 0 && len(args) > most:
+			return badUsage("%q is one argument too many", args[most])
+		}
+		return nil
+	}
+}
+
+// flagError turns an error of pflag into a usage error in this program's words.
+func flagError(cmd *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	var missing *pflag.ValueRequiredError
+	var invalid *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown):
+		var names []string
+		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+		if letters := unknown.GetSpecifiedShortnames(); letters != "" {
+			return unknownFlag("-"+letters, names)
+		}
+		return unknownFlag("--"+unknown.GetSpecifiedName(), names)
+	case errors.As(err, &missing):
+		placeholder, _ := pflag.UnquoteUsage(missing.GetFlag())
+		return badUsage("--%s needs a value: %s", missing.GetFlag().Name, placeholder)
+	case errors.As(err, &invalid):
+		if invalid.GetFlag().Value.Type() == "int" && errors.Is(err, strconv.ErrSyntax) {
+			return badUsage("--%s: %q is not a whole number", invalid.GetFlag().Name, invalid.GetValue())
+		}
+		return badUsage("--%s: %v", invalid.GetFlag().Name, invalid.Unwrap())
+	}
+	return badUsage("%v", err)
+}
+
+// unknownFlag returns the usage error for arg, which is none of the flags in names.
+func unknownFlag(arg string, names []string) error {
+	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+	if similar := mostSimilar(name, names); similar != "" {
+		return badUsage("there is no flag %s; did you mean --%s?", arg, similar)
+	}
+	return badUsage("there is no flag %s", arg)
+}
+
+// unknownCommand returns the usage error for name, which is no subcommand of parent.
+func unknownCommand(parent *cobra.Command, name string) error {
+	names := subcommandNames(parent)
+	if similar := mostSimilar(name, names); similar != "" {
+		return badUsage("there is no command %q; did you mean %s?", name, similar)
+	}
+	return badUsage("there is no command %q; there are %s", name, strings.Join(names, ", "))
+}
+
+// mostSimilar returns the name that typed is a prefix or a misspelling of, or "" if no name is similar.
+func mostSimilar(typed string, names []string) string {
+	if len(typed) < 2 {
+		return ""
+	}
+	best := ""
+	bestDistance := len(typed)/2 + 1
+	for _, name := range names {
+		distance := config.EditDistance(typed, name, bestDistance)
+		if strings.HasPrefix(name, typed) {
+			distance = 0
+		}
+		if distance < bestDistance {
+			best, bestDistance = name, distance
+		}
+	}
+	return best
+}

@@ -1,0 +1,68 @@
+package nodecmd
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/doctor"
+	"github.com/spf13/cobra"
+)
+
+func doctorCommand(s cli.Streams) *cobra.Command {
+	var f doctorFlags
+	cmd := &cobra.Command{
+		Use: "doctor [server.properties]", Short: "check a broker's configuration before starting it, and show what clients need",
+		Long: `
+It checks the configuration, the network, certificates and data directories.
+Nothing is changed. The exit code is 1 if the broker would not start or clients could not use it.`,
+		Args: cli.ArgCount(0, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if f.output != "table" && f.output != "json" {
+				return cli.UsageError("-o must be table or json, not %q", f.output)
+			}
+			return cli.Exit(examine(f.options(args), f.imports, f.offline, f.output == "json", s.Stdout))
+		},
+	}
+	f.addTo(cmd.Flags())
+	cmd.Flags().BoolVar(&f.offline, "offline", false, "skip checks that contact a name server, KDC or token issuer")
+	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "output format: `table|json`")
+	return cmd
+}
+
+type doctorFlags struct {
+	configFlags
+	offline bool
+	output  string
+}
+
+// examine reports what would go wrong if a broker were started with these options. It returns the exit code: 0 if nothing
+// keeps the broker from serving, and otherwise 1.
+func examine(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
+	options.Environ = os.Environ()
+	options.SecureListeners = true
+	if options.MapEnvironment {
+		containerDefaults(&options)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	report := doctor.Examine(ctx, doctor.Options{System: doctor.RealSystem(), Load: options, Offline: offline, Import: imports})
+	var err error
+	if asJSON {
+		enc := json.NewEncoder(stdout)
+		enc.SetEscapeHTML(false)
+		enc.SetIndent("", "  ")
+		err = enc.Encode(report)
+	} else {
+		_, err = report.WriteTo(stdout)
+	}
+	if err != nil || report.Count(doctor.Problem) > 0 {
+		return 1
+	}
+	return 0
+}
