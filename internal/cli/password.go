@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"golang.org/x/term"
 )
 
 // passwordSource is where a password comes from. There is deliberately no flag for the password itself, because every user
@@ -67,23 +67,46 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 // askPassword asks for the password twice on the terminal, which does not show what is typed.
 func (e *env) askPassword(user string) (string, error) {
 	in, ok := e.stdin.(*os.File)
-	if !ok {
+	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return "", errNoTerminal
 	}
-	show, err := platform.HideInput(in)
+	first, err := e.readHidden(int(in.Fd()), "Password of "+user+": ")
 	if err != nil {
-		return "", errNoTerminal
+		return "", err
 	}
-	defer show()
-	fmt.Fprintf(e.stderr, "Password of %s: ", user)
-	first := e.answer()
-	fmt.Fprint(e.stderr, "\nAgain: ")
-	second := e.answer()
-	fmt.Fprintln(e.stderr)
+	second, err := e.readHidden(int(in.Fd()), "Again: ")
+	if err != nil {
+		return "", err
+	}
 	if first != second {
 		return "", &failure{what: "the passwords differ"}
 	}
 	return first, nil
+}
+
+// readHidden prints a prompt and reads one line from a terminal, without echo. A signal ends the wait; the read then stays
+// blocked until the process exits, so readHidden turns the echo on again itself.
+func (e *env) readHidden(terminal int, prompt string) (string, error) {
+	before, err := term.GetState(terminal)
+	if err != nil {
+		return "", failed(err, "cannot read the password")
+	}
+	fmt.Fprint(e.stderr, prompt)
+	defer fmt.Fprintln(e.stderr)
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = term.ReadPassword(terminal)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return string(line), failed(err, "cannot read the password")
+	case <-e.ctx.Done():
+		term.Restore(terminal, before)
+		return "", e.ctx.Err()
+	}
 }
 
 var errNoTerminal = errors.New("there is no terminal to ask for the password: --password-file, --password-env or --password-stdin names another source")

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"golang.org/x/term"
 )
 
 // minTopInterval keeps top from putting constant load on a large cluster.
@@ -181,7 +181,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 	lines, columns := 40, 0
 	clear := false
 	if f, ok := e.stdout.(*os.File); ok && !once {
-		if l, c, ok := platform.TerminalSize(f); ok {
+		if c, l, err := term.GetSize(int(f.Fd())); err == nil && c > 0 && l > 0 {
 			lines, columns, clear = l, c, true
 		}
 	}

@@ -37,11 +37,4 @@ func TestPlatformAnswers(t *testing.T) {
 	if err := platform.SyncData(f); err == nil {
 		t.Error("a closed file was synced")
 	}
-	if f, err := os.Open(os.DevNull); err != nil {
-		t.Error(err)
-	} else if _, err := platform.HideInput(f); err == nil {
-		t.Errorf("%s is a terminal", os.DevNull)
-	} else {
-		f.Close()
-	}
 }

@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// openTerminal returns the two ends of a new pseudo-terminal.
+func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
+	t.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skip("no pseudo-terminals:", err)
+	}
+	t.Cleanup(func() { keyboard.Close() })
+	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	if err := errors.Join(err, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0); err != nil {
+		t.Skip("no pseudo-terminals:", err)
+	}
+	t.Cleanup(func() { terminal.Close() })
+	return keyboard, terminal
+}
+
+func echoes(terminal *os.File) bool {
+	state, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS)
+	return err == nil && state.Lflag&unix.ECHO != 0
+}
+
+func TestPasswordPromptHidesInputAndEndsOnASignal(t *testing.T) {
+	for _, tt := range []struct{ typed, want string }{
+		{"secret\nsecret\n", "secret <nil>"},
+		{"secret\nother\n", " the passwords differ"},
+		{"", " context canceled"},
+	} {
+		keyboard, terminal := openTerminal(t)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		e := &env{ctx: ctx, stdin: terminal, stderr: io.Discard}
+		result := make(chan string, 1)
+		go func() {
+			password, err := e.askPassword("alice")
+			result <- fmt.Sprintf("%s %v", password, err)
+		}()
+		for echoes(terminal) {
+			time.Sleep(time.Millisecond)
+		}
+		if tt.typed == "" {
+			interrupt()
+		}
+		keyboard.WriteString(tt.typed)
+		if got := <-result; got != tt.want || !echoes(terminal) {
+			t.Errorf("%q: got %q, echo %v", tt.typed, got, echoes(terminal))
+		}
+		keyboard.WriteString("\n") // ends the read that the signal has left
+	}
+}
+
+func TestPasswordPromptNeedsATerminal(t *testing.T) {
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	for _, stdin := range []io.Reader{null, strings.NewReader("a\na\n")} {
+		if _, err := (&env{stdin: stdin}).askPassword("alice"); err != errNoTerminal {
+			t.Errorf("%T: %v", stdin, err)
+		}
+	}
+}
