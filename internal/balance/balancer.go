@@ -1,14 +1,11 @@
 package balance
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/clientconf"
@@ -132,7 +129,7 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {
 		if p := &s.Partitions[copying]; b.plan.noteHeld(now) {
-			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", brokerList(gone), "waiting", len(moves),
+			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
 					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
 		}
@@ -154,15 +151,6 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	if isOutdated(s, later, next) {
 		return true, nil
 	}
-	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", brokerList(gone))
+	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", ops.FormatIDs(gone))
 	return true, cluster.Reassign(ctx, next)
-}
-
-// brokerList formats broker ids for the log: "1,2", or "-" if there are none.
-func brokerList(ids []int32) string {
-	texts := make([]string, len(ids))
-	for i, id := range ids {
-		texts[i] = strconv.Itoa(int(id))
-	}
-	return cmp.Or(strings.Join(texts, ","), "-")
 }

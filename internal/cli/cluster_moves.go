@@ -227,14 +227,14 @@ func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition
 
 // warnOfLost warns about partitions that cannot be copied now, because none of their in-sync replicas is live.
 func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
-	var lost examples
+	var lost ops.PartitionTally
 	for i := range moves {
 		p, _ := s.Find(moves[i].Topic, moves[i].Partition)
 		if len(moves[i].Added()) > 0 && !slices.ContainsFunc(p.ISR, s.IsLive) {
-			lost.add(p)
+			lost.Add(p)
 		}
 	}
-	for _, line := range lost.appendTo(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
+	for _, line := range lost.AppendLine(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
 		fmt.Fprintln(w, "barnabas: warning: "+printable(line))
 	}
 }

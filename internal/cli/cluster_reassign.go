@@ -352,14 +352,14 @@ func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 	if p.UsableBrokers() == 0 {
 		return nil, &failure{what: cannotDrain(ids), why: "no other broker is available", do: "Add a broker first."}
 	}
-	var left examples
+	var left ops.PartitionTally
 	for _, id := range ids {
 		for _, t := range p.Drain(id) {
-			left.add(t)
+			left.Add(t)
 		}
 	}
-	if left.count > 0 {
-		return nil, &failure{what: cannotDrain(ids), why: left.appendTo(nil, "no other broker can take a replica")[0],
+	if left.Count > 0 {
+		return nil, &failure{what: cannotDrain(ids), why: left.AppendLine(nil, "no other broker can take a replica")[0],
 			do: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
 	}
 	return p.Moves(), nil
@@ -379,12 +379,12 @@ func planLeaderDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 		if s.Broker(id) == nil {
 			return nil, unknownBroker(s, id)
 		}
-		var left examples
+		var left ops.PartitionTally
 		for _, t := range p.DrainLeaders(id) {
-			left.add(t)
+			left.Add(t)
 		}
-		if left.count > 0 {
-			return nil, &failure{what: fmt.Sprintf("cannot move leadership away from broker %d", id), why: left.appendTo(nil, "no other replica is in sync")[0]}
+		if left.Count > 0 {
+			return nil, &failure{what: fmt.Sprintf("cannot move leadership away from broker %d", id), why: left.AppendLine(nil, "no other replica is in sync")[0]}
 		}
 	}
 	return p.Moves(), nil

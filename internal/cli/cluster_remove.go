@@ -50,15 +50,15 @@ func planRemoval(s *ops.State, id int32) (removePlan, error) {
 	if b != nil {
 		plan.Registered, plan.address = b.Address != "", b.Address
 	}
-	var held examples
+	var held ops.PartitionTally
 	for i := range s.Partitions {
 		if p := &s.Partitions[i]; slices.Contains(p.Replicas, id) || slices.Contains(p.Origin, id) {
-			held.add(p)
+			held.Add(p)
 		}
 	}
 	switch {
-	case held.count > 0:
-		return plan, &failure{what: what, why: held.appendTo(nil, "it has replicas")[0], do: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
+	case held.Count > 0:
+		return plan, &failure{what: what, why: held.AppendLine(nil, "it has replicas")[0], do: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
 	case s.IsLive(id):
 		return plan, &failure{what: what, why: errRuns.Error(), do: "Stop it first.", err: errRuns}
 	}

@@ -44,7 +44,7 @@ type clusterStatus struct {
 func statusOf(s *ops.State, thin ...string) clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
-	var leaderless, offline, underMin, behind examples
+	var leaderless, offline, underMin, behind ops.PartitionTally
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		leads[p.Leader]++
@@ -61,16 +61,16 @@ func statusOf(s *ops.State, thin ...string) clusterStatus {
 		}
 		switch {
 		case p.Leader < 0:
-			leaderless.add(p)
+			leaderless.Add(p)
 		case p.Offline:
-			offline.add(p)
+			offline.Add(p)
 		case len(p.ISR) < p.MinISR:
-			underMin.add(p)
+			underMin.Add(p)
 		case missing && !p.Moving:
-			behind.add(p)
+			behind.Add(p)
 		}
 	}
-	out.Leaderless, out.UnderMinISR, out.UnderReplicated = leaderless.count, underMin.count, behind.count
+	out.Leaderless, out.UnderMinISR, out.UnderReplicated = leaderless.Count, underMin.Count, behind.Count
 	for _, b := range s.Brokers {
 		state := "serving"
 		if !b.Live {
@@ -95,10 +95,10 @@ func statusOf(s *ops.State, thin ...string) clusterStatus {
 			}
 		}
 	}
-	out.Problems = leaderless.appendTo(out.Problems, "without a leader")
-	out.Problems = offline.appendTo(out.Problems, "offline, because the leader's disk failed or was replaced")
-	out.Problems = underMin.appendTo(out.Problems, "fewer replicas in sync than min.insync.replicas")
-	out.Problems = behind.appendTo(out.Problems, "replicas that are not in sync")
+	out.Problems = leaderless.AppendLine(out.Problems, "without a leader")
+	out.Problems = offline.AppendLine(out.Problems, "offline, because the leader's disk failed or was replaced")
+	out.Problems = underMin.AppendLine(out.Problems, "fewer replicas in sync than min.insync.replicas")
+	out.Problems = behind.AppendLine(out.Problems, "replicas that are not in sync")
 	out.Problems = append(out.Problems, thin...)
 	for _, i := range s.Incidents {
 		out.Problems = append(out.Problems, describeIncident(i))

@@ -2,10 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/migrate/kraft"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
 )
@@ -34,8 +38,8 @@ next step; see 'barnabas migrate --help'.`,
 				if err != nil {
 					return err
 				}
-				p := m.plan(files)
-				if err := e.show(p, p.writeTo); err != nil || len(p.Obstacles) == 0 && p.Next.Go {
+				p := m.Plan(files)
+				if err := e.show(p, func(w io.Writer) error { return writeMigrationPlan(w, p) }); err != nil || len(p.Obstacles) == 0 && p.Next.Go {
 					return err
 				}
 				return errFound
@@ -46,7 +50,7 @@ next step; see 'barnabas migrate --help'.`,
 
 func migrateCheckCommand(supported []metadata.FeatureRange) *command {
 	var wait time.Duration
-	var o stepOptions
+	var o kraft.StepOptions
 	return &command{
 		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "say whether a broker, or the controllers, can be replaced now",
 		detail: `
@@ -54,8 +58,8 @@ Run it before a broker of Apache Kafka is replaced by Barnabas, before the way b
 are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,
 		flags: func(f *flagSet) {
 			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")
-			f.bool(&o.emptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")
-			f.bool(&o.allowUnavailable, "allow-unavailable", 0, "accept partitions that have too few replicas to stay available while the broker is down")
+			f.bool(&o.EmptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")
+			f.bool(&o.AllowUnavailable, "allow-unavailable", 0, "accept partitions that have too few replicas to stay available while the broker is down")
 		},
 		run: func(e *env, args []string) error {
 			id, err := int32(-1), error(nil)
@@ -64,25 +68,25 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 					return err
 				}
 			}
-			var v stepVerdict
+			var v kraft.Verdict
 			err = e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 				m, err := a.migration(ctx, supported)
 				switch {
 				case err != nil:
 					return false, err
 				case id < 0:
-					v = m.checkControllers()
+					v = m.CheckControllers()
 				case m.Broker(id) == nil && m.Quorum.Role(id) == "":
 					return false, unknownBroker(m.State, id)
 				default:
-					v = m.checkBroker(id, o)
+					v = m.CheckBroker(id, o)
 				}
 				return v.Go, nil
 			})
 			if err != nil {
 				return err
 			}
-			if err := e.show(v, v.writeTo); err != nil || v.Go {
+			if err := e.show(v, func(w io.Writer) error { return writeVerdict(w, v) }); err != nil || v.Go {
 				return err
 			}
 			return errFound
@@ -90,7 +94,7 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 	}
 }
 
-func (v stepVerdict) writeTo(w io.Writer) error {
+func writeVerdict(w io.Writer, v kraft.Verdict) error {
 	verdict := "No go: "
 	if v.Go {
 		verdict = "Go: "
@@ -105,7 +109,7 @@ func (v stepVerdict) writeTo(w io.Writer) error {
 	return err
 }
 
-func (p migrationPlan) writeTo(w io.Writer) error {
+func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", printable(p.ClusterID), count(p.Partitions, "partition"), numbers(p.Controllers), printable(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
@@ -126,5 +130,33 @@ func (p migrationPlan) writeTo(w io.Writer) error {
 		}
 	}
 	fmt.Fprintln(w)
-	return p.Next.writeTo(w)
+	return writeVerdict(w, p.Next)
+}
+
+// migration reads the state of a cluster in KRaft mode.
+func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange) (*kraft.Migration, error) {
+	m, err := kraft.Read(ctx, a.cluster(), a.raw, supported)
+	if errors.Is(err, kraft.ErrZooKeeper) {
+		return nil, &failure{what: err.Error(), do: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}
+	}
+	return m, err
+}
+
+func readSettingsFiles(paths []string) (files []kraft.SettingsFile, err error) {
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		var properties []config.Property
+		if err == nil {
+			properties, err = config.ParseProperties(data)
+		}
+		if err != nil {
+			return nil, &failure{what: "cannot read " + path, why: err.Error()}
+		}
+		file := kraft.SettingsFile{Path: path, Settings: map[string]string{}}
+		for _, p := range properties {
+			file.Settings[p.Name] = p.Value
+		}
+		files = append(files, file)
+	}
+	return files, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // table is rows of text under headings. A column whose heading begins with > is right-aligned.
@@ -108,32 +110,9 @@ func textOrDash(s string) string {
 	return s
 }
 
-func numbers(list []int32) string {
-	var b strings.Builder
-	for i, n := range list {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.WriteString(strconv.Itoa(int(n)))
-	}
-	return textOrDash(b.String())
-}
+func numbers(list []int32) string { return ops.FormatIDs(list) }
 
-// size formats a number of bytes in human-readable form.
-func size(n int64) string {
-	if n < 0 {
-		return "-"
-	}
-	if n < 1024 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	value, unit := float64(n), 0
-	for value >= 1024 && unit < 5 {
-		value /= 1024
-		unit++
-	}
-	return strconv.FormatFloat(value, 'f', 1, 64) + " " + "KMGTP"[unit-1:unit] + "iB"
-}
+func size(n int64) string { return ops.FormatSize(n) }
 
 func timestamp(ms int64) string {
 	if ms < 0 {

@@ -1,5 +1,5 @@
 // Package migrate moves a cluster of Apache Kafka on ZooKeeper to Barnabas, one broker after the other, and then away from ZooKeeper.
-// It reads ZooKeeper and never writes there. The commands for a cluster in KRaft mode ask its brokers, and are in package cli.
+// It reads ZooKeeper and never writes there. Package kraft is for a cluster in KRaft mode.
 package migrate
 
 import (

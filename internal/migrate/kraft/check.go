@@ -1,4 +1,4 @@
-package cli
+package kraft
 
 import (
 	"fmt"
@@ -7,26 +7,26 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
-// stepVerdict is the answer to the question whether a step of a migration can be taken now.
-type stepVerdict struct {
+// Verdict is the answer to the question whether a step of a migration can be taken now.
+type Verdict struct {
 	Step    string   `json:"step"`
 	Go      bool     `json:"go"`      // Invariant: true if and only if Reasons is empty
 	Reasons []string `json:"reasons"` // why not
 	Notes   []string `json:"notes"`   // what the step costs
 }
 
-// stepOptions say how a broker is going to be replaced.
-type stepOptions struct {
-	emptyDisk        bool // the data of the old broker is not taken over
-	allowUnavailable bool // partitions with too few replicas may be unavailable during the step
+// StepOptions say how a broker is going to be replaced.
+type StepOptions struct {
+	EmptyDisk        bool // the data of the old broker is not taken over
+	AllowUnavailable bool // partitions with too few replicas may be unavailable during the step
 }
 
-// checkBroker decides whether a broker can be stopped now and started as the other program. It is stricter than
-// [checkRestart]: the whole cluster must be healthy, so that any later trouble is known to come from this step.
+// CheckBroker decides whether a broker can be stopped now and started as the other program. It is stricter than
+// [ops.CheckRestart]: the whole cluster must be healthy, so that any later trouble is known to come from this step.
 //
 // A broker that is down already does not stand in its own way, because a step that has failed must be undone.
-func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
-	v := stepVerdict{Step: fmt.Sprintf("start broker %d, which is not running", id), Reasons: []string{}, Notes: []string{}}
+func (m *Migration) CheckBroker(id int32, o StepOptions) Verdict {
+	v := Verdict{Step: fmt.Sprintf("start broker %d, which is not running", id), Reasons: []string{}, Notes: []string{}}
 	n, down := m.Nodes[id], id
 	switch {
 	case m.Quorum.Role(id) != "":
@@ -49,13 +49,13 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), n.obstacles())
 	}
 	v.Reasons = slices.Concat(v.Reasons, m.quorumTrouble(), m.partitionTrouble(down))
-	if o.emptyDisk {
-		v.Reasons = m.onlyCopies(id).appendTo(v.Reasons, "an empty disk would lose the only replica that is in sync")
+	if o.EmptyDisk {
+		v.Reasons = m.onlyCopies(id).AppendLine(v.Reasons, "an empty disk would lose the only replica that is in sync")
 		if topic := m.hiddenTopic(n); topic != "" {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
-	if outage := checkRestart(m.State, id).Outage; o.allowUnavailable {
+	if outage := ops.CheckRestart(m.State, id).Outage; o.AllowUnavailable {
 		v.Notes = append(v.Notes, outage...)
 	} else {
 		for _, line := range outage {
@@ -69,10 +69,10 @@ func (m *migration) checkBroker(id int32, o stepOptions) stepVerdict {
 
 const controllersTogether = "Barnabas has no vote among Apache Kafka's controllers, so they are replaced all at once"
 
-// checkControllers decides whether Apache Kafka's controllers can be stopped now, for Barnabas to take over their metadata.
+// CheckControllers decides whether Apache Kafka's controllers can be stopped now, for Barnabas to take over their metadata.
 // A broker of Apache Kafka cannot follow Barnabas controllers, and no leader can be elected while the controllers are down.
-func (m *migration) checkControllers() stepVerdict {
-	v := stepVerdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step",
+func (m *Migration) CheckControllers() Verdict {
+	v := Verdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step",
 		"rules that only the controllers have end with it: barnabas migrate plan compares their server.properties with the brokers"}}
 	for _, b := range m.Brokers {
 		switch n := m.Nodes[b.ID]; {
@@ -96,7 +96,7 @@ func (m *migration) checkControllers() stepVerdict {
 }
 
 // quorumTrouble returns a line for each fault of the metadata quorum. Every voter must have caught up, not only a majority.
-func (m *migration) quorumTrouble() (lines []string) {
+func (m *Migration) quorumTrouble() (lines []string) {
 	if m.Quorum.Leader < 0 || len(m.Quorum.Voters) == 0 {
 		return []string{"the metadata quorum has no leader"}
 	}
@@ -110,39 +110,39 @@ func (m *migration) quorumTrouble() (lines []string) {
 
 // partitionTrouble returns a line for each kind of unhealthy partition. It ignores the replicas of the broker down, if that
 // is not -1. A broker that has crashed stays in the ISR for some seconds, so a replica counts only if its broker answers.
-func (m *migration) partitionTrouble(down int32) (lines []string) {
-	var moving, leaderless, behind examples
+func (m *Migration) partitionTrouble(down int32) (lines []string) {
+	var moving, leaderless, behind ops.PartitionTally
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
 		switch {
 		case p.Moving:
-			moving.add(p)
+			moving.Add(p)
 		case p.Leader < 0 && slices.Contains(p.Replicas, down): // it may be waiting for that broker
 		case p.Leader < 0:
-			leaderless.add(p)
+			leaderless.Add(p)
 		case slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != down && !m.isInSync(p, id) }):
-			behind.add(p)
+			behind.Add(p)
 		}
 	}
-	lines = moving.appendTo(lines, "a reassignment is in progress")
-	lines = leaderless.appendTo(lines, "there is no leader")
-	return behind.appendTo(lines, "not all replicas are in sync")
+	lines = moving.AppendLine(lines, "a reassignment is in progress")
+	lines = leaderless.AppendLine(lines, "there is no leader")
+	return behind.AppendLine(lines, "not all replicas are in sync")
 }
 
 // onlyCopies returns the partitions that have a replica on a broker, and no other one in sync.
-func (m *migration) onlyCopies(broker int32) *examples {
-	var only examples
+func (m *Migration) onlyCopies(broker int32) *ops.PartitionTally {
+	var only ops.PartitionTally
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
 		if slices.Contains(p.Replicas, broker) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != broker && m.IsLive(id) }) {
-			only.add(p)
+			only.Add(p)
 		}
 	}
 	return &only
 }
 
 // hiddenTopic returns a topic that has a log on a broker and is missing in m.Partitions, or "" if there is none. n may be nil.
-func (m *migration) hiddenTopic(n *migratingNode) string {
+func (m *Migration) hiddenTopic(n *Node) string {
 	if n == nil {
 		return ""
 	}
@@ -158,6 +158,6 @@ func (m *migration) hiddenTopic(n *migratingNode) string {
 	return ""
 }
 
-func (m *migration) isInSync(p *ops.Partition, id int32) bool {
+func (m *Migration) isInSync(p *ops.Partition, id int32) bool {
 	return slices.Contains(p.ISR, id) && m.IsLive(id)
 }

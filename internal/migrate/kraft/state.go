@@ -1,9 +1,9 @@
-package cli
+package kraft
 
 import (
 	"context"
 	"errors"
-	"os"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,27 +13,27 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// migration is a snapshot of a KRaft cluster on its way from Apache Kafka to Barnabas. Its methods decide and do no I/O.
-type migration struct {
-	*ops.State                          // Invariant: Quorum is not nil
-	Nodes      map[int32]*migratingNode // the brokers that are live
-	Levels     map[string]int16         // the finalized features
-	TopicKeys  map[string][]string      // by setting that has no effect in Barnabas, the topics that have it
-	Supported  []metadata.FeatureRange  // by this program
+// Migration is a snapshot of a KRaft cluster on its way from Apache Kafka to Barnabas. Its methods decide and do no I/O.
+type Migration struct {
+	*ops.State                         // Invariant: Quorum is not nil
+	Nodes      map[int32]*Node         // the brokers that are live
+	Levels     map[string]int16        // the finalized features
+	TopicKeys  map[string][]string     // by setting that has no effect in Barnabas, the topics that have it
+	Supported  []metadata.FeatureRange // by this program
 }
 
-// migratingNode is what a running broker tells about itself.
-type migratingNode struct {
+// Node is what a running broker tells about itself.
+type Node struct {
 	IsOurs        bool
 	MetadataLevel int16             // the highest metadata.version that it supports, which tells the release of Apache Kafka
 	Settings      map[string]string // those that are set, in its file or dynamically; a secret has the value ""
 	NotInFile     []string          // settings that were changed while it ran, and that Barnabas reads only from the file
-	Dirs          []dirSpace
+	Dirs          []DirSpace
 	Topics        []string // those with a log in Dirs, whether or not this user may describe them
 }
 
-// dirSpace is the size of a data directory. Total and Free are -1 if the broker does not tell them.
-type dirSpace struct {
+// DirSpace is the size of a data directory. Total and Free are -1 if the broker does not tell them.
+type DirSpace struct {
 	Path              string
 	Failed            bool
 	Data, Total, Free int64 // in bytes
@@ -42,30 +42,34 @@ type dirSpace struct {
 // ownKey is a setting that every Barnabas shows with its value. Apache Kafka hides the value of a key that it does not know.
 const ownKey = "barnabas.shutdown.wait.ms"
 
-// migration reads the state of the cluster and of each live broker.
-func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange) (*migration, error) {
-	s, err := a.cluster().State(ctx)
+// ErrZooKeeper means that the cluster is not in KRaft mode.
+var ErrZooKeeper = errors.New("this cluster keeps its metadata in ZooKeeper")
+
+// Read reads the state of the cluster and of each live broker. client is the client of cluster, and supported are the
+// feature levels of this program's broker. A request that fails yields an [ops.Error].
+func Read(ctx context.Context, cluster *ops.Cluster, client kmsg.Requestor, supported []metadata.FeatureRange) (*Migration, error) {
+	s, err := cluster.State(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if s.Quorum == nil {
-		return nil, &failure{what: "this cluster keeps its metadata in ZooKeeper", do: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}
+		return nil, ErrZooKeeper
 	}
-	m := &migration{State: s, Nodes: map[int32]*migratingNode{}, Levels: map[string]int16{}, Supported: supported}
+	m := &Migration{State: s, Nodes: map[int32]*Node{}, Levels: map[string]int16{}, Supported: supported}
 	newest := int64(-2)
 	for _, b := range s.Brokers {
 		if !b.Live {
 			continue
 		}
-		broker, err := a.cluster().At(b.Address)
+		broker, err := cluster.At(b.Address)
 		if err != nil {
 			return nil, err
 		}
 		answer, err := broker.Request(ctx, ops.APIVersionsRequest())
 		if err != nil {
-			return nil, failed(err, "cannot read the features of broker %d", b.ID)
+			return nil, &ops.Error{Op: fmt.Sprintf("cannot read the features of broker %d", b.ID), Err: err}
 		}
-		n, versions := &migratingNode{}, answer.(*kmsg.ApiVersionsResponse)
+		n, versions := &Node{}, answer.(*kmsg.ApiVersionsResponse)
 		for _, f := range versions.SupportedFeatures {
 			if f.Name == metadataVersion {
 				n.MetadataLevel = f.MaxVersion
@@ -83,17 +87,17 @@ func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange
 		}
 		m.Nodes[b.ID] = n
 	}
-	m.TopicKeys, err = a.ineffectiveTopicKeys(ctx, s)
+	m.TopicKeys, err = ineffectiveTopicKeys(ctx, client, s)
 	return m, err
 }
 
-func (n *migratingNode) readSettings(ctx context.Context, broker kmsg.Requestor, id int32) error {
+func (n *Node) readSettings(ctx context.Context, broker kmsg.Requestor, id int32) error {
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: number(id)}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id)}}
 	req.IncludeSynonyms = true
 	answer, err := broker.Request(ctx, req)
 	if err != nil {
-		return failed(err, "cannot read the settings of broker %d", id)
+		return &ops.Error{Op: fmt.Sprintf("cannot read the settings of broker %d", id), Err: err}
 	}
 	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
 	n.Settings = map[string]string{}
@@ -114,14 +118,14 @@ func (n *migratingNode) readSettings(ctx context.Context, broker kmsg.Requestor,
 	return ops.ConfigsError(resources)
 }
 
-func (n *migratingNode) readDirs(ctx context.Context, broker kmsg.Requestor, id int32) error {
+func (n *Node) readDirs(ctx context.Context, broker kmsg.Requestor, id int32) error {
 	answer, err := broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {
-		return failed(err, "cannot read the data directories of broker %d", id)
+		return &ops.Error{Op: fmt.Sprintf("cannot read the data directories of broker %d", id), Err: err}
 	}
 	resp := answer.(*kmsg.DescribeLogDirsResponse)
 	for _, d := range resp.Dirs {
-		dir := dirSpace{Path: d.Dir, Failed: d.ErrorCode != 0, Total: d.TotalBytes, Free: d.UsableBytes}
+		dir := DirSpace{Path: d.Dir, Failed: d.ErrorCode != 0, Total: d.TotalBytes, Free: d.UsableBytes}
 		for _, t := range d.Topics {
 			if len(t.Partitions) > 0 {
 				n.Topics = append(n.Topics, t.Topic)
@@ -132,11 +136,11 @@ func (n *migratingNode) readDirs(ctx context.Context, broker kmsg.Requestor, id 
 		}
 		n.Dirs = append(n.Dirs, dir)
 	}
-	return refused(resp.ErrorCode, nil, "cannot read the data directories of broker %d", id)
+	return ops.Refused(resp.ErrorCode, nil, "cannot read the data directories of broker %d", id)
 }
 
 // ineffectiveTopicKeys returns the topics by those of their own settings that have no effect in Barnabas.
-func (a *admin) ineffectiveTopicKeys(ctx context.Context, s *ops.State) (map[string][]string, error) {
+func ineffectiveTopicKeys(ctx context.Context, client kmsg.Requestor, s *ops.State) (map[string][]string, error) {
 	var keys []string
 	for _, k := range config.Keys(config.ScopeTopic) {
 		if k.Tier != config.TierHonoured {
@@ -153,9 +157,9 @@ func (a *admin) ineffectiveTopicKeys(ctx context.Context, s *ops.State) (map[str
 	if len(req.Resources) == 0 {
 		return topics, nil
 	}
-	resp, err := request[*kmsg.DescribeConfigsResponse](ctx, a, req)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return nil, failed(err, "cannot read the settings of topics")
+		return nil, &ops.Error{Op: "cannot read the settings of topics", Err: err}
 	}
 	for _, r := range resp.Resources { // a topic that has just been created or deleted has an error and no settings
 		for _, c := range r.Configs {
@@ -171,27 +175,8 @@ func (a *admin) ineffectiveTopicKeys(ctx context.Context, s *ops.State) (map[str
 	return topics, nil
 }
 
-// settingsFile is a server.properties.
-type settingsFile struct {
+// SettingsFile is a server.properties.
+type SettingsFile struct {
 	Path     string
 	Settings map[string]string
-}
-
-func readSettingsFiles(paths []string) (files []settingsFile, err error) {
-	for _, path := range paths {
-		data, err := os.ReadFile(path)
-		var properties []config.Property
-		if err == nil {
-			properties, err = config.ParseProperties(data)
-		}
-		if err != nil {
-			return nil, &failure{what: "cannot read " + path, why: err.Error()}
-		}
-		file := settingsFile{Path: path, Settings: map[string]string{}}
-		for _, p := range properties {
-			file.Settings[p.Name] = p.Value
-		}
-		files = append(files, file)
-	}
-	return files, nil
 }

@@ -1,6 +1,7 @@
-package cli
+package kraft
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,23 +9,25 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// migrationPlan is the result of `barnabas migrate plan`.
-type migrationPlan struct {
+// Plan is the result of `barnabas migrate plan`.
+type Plan struct {
 	ClusterID   string          `json:"clusterId"`
 	Partitions  int             `json:"partitions"`
 	Controllers []int32         `json:"controllers"`
 	Features    string          `json:"features"`
-	Brokers     []plannedBroker `json:"brokers"`
+	Brokers     []PlannedBroker `json:"brokers"`
 	Obstacles   []string        `json:"obstacles"`   // what must be changed, or the migration cannot be completed
 	Differences []string        `json:"differences"` // what works differently afterwards, or could not be checked
 	Steps       []string        `json:"steps"`
-	Next        stepVerdict     `json:"next"`
+	Next        Verdict         `json:"next"`
 }
 
-type plannedBroker struct {
+// PlannedBroker is a broker in a [Plan].
+type PlannedBroker struct {
 	ID        int32  `json:"id"`
 	Program   string `json:"program"`
 	Replicas  int    `json:"replicas"`
@@ -41,14 +44,14 @@ const (
 	lowDiskPercent = 10
 )
 
-// plan says what is left to do. files are the configurations of nodes that do not tell theirs.
-func (m *migration) plan(files []settingsFile) migrationPlan {
-	p := migrationPlan{ClusterID: m.ID, Partitions: len(m.Partitions)}
+// Plan says what is left to do. files are the configurations of nodes that do not tell theirs.
+func (m *Migration) Plan(files []SettingsFile) Plan {
+	p := Plan{ClusterID: m.ID, Partitions: len(m.Partitions)}
 	var levels []string
 	for _, name := range slices.Sorted(maps.Keys(m.Levels)) {
 		levels = append(levels, fmt.Sprintf("%s=%d", name, m.Levels[name]))
 	}
-	p.Features = textOrDash(strings.Join(levels, ", "))
+	p.Features = cmp.Or(strings.Join(levels, ", "), "-")
 	for _, voter := range m.Quorum.Voters {
 		p.Controllers = append(p.Controllers, voter.ID)
 	}
@@ -75,7 +78,7 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 		}
 		obstacles.add(b.ID, n.obstacles()...)
 		differences.add(b.ID, settingDifferences(n.Settings)...)
-		differences.add(b.ID, m.restartOutage(b.ID)...)
+		differences.add(b.ID, ops.PartitionOutage(m.State, b.ID)...) // a voter is not replaced alone, so the quorum is left out
 		if n.MetadataLevel > m.supported(metadataVersion).Max {
 			differences.add(b.ID, "runs a release of Apache Kafka that is newer than this Barnabas knows")
 		}
@@ -105,10 +108,10 @@ func (m *migration) plan(files []settingsFile) migrationPlan {
 }
 
 // planSteps adds the remaining steps to a plan, and checks the first one. lost is the result of lostRules.
-func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
+func (m *Migration) planSteps(p *Plan, apache []int32, lost []string) {
 	p.Steps = []string{}
 	if slices.ContainsFunc(p.Controllers, func(id int32) bool { return m.Nodes[id] != nil && m.Nodes[id].IsOurs }) {
-		p.Next = stepVerdict{Step: "nothing is left to do, the controllers are Barnabas nodes", Go: true, Reasons: []string{}, Notes: []string{}}
+		p.Next = Verdict{Step: "nothing is left to do, the controllers are Barnabas nodes", Go: true, Reasons: []string{}, Notes: []string{}}
 		return
 	}
 	apache = slices.DeleteFunc(slices.Clone(apache), func(id int32) bool { return m.Quorum.Role(id) != "" })
@@ -118,24 +121,16 @@ func (m *migration) planSteps(p *migrationPlan, apache []int32, lost []string) {
 	p.Steps = append(p.Steps, fmt.Sprintf("%d. If the controllers are still Apache Kafka's: barnabas migrate check controllers, then replace them all at once. "+
 		"This is optional, and cannot be undone.", len(p.Steps)+1))
 	if len(apache) > 0 {
-		p.Next = m.checkBroker(apache[0], stepOptions{})
+		p.Next = m.CheckBroker(apache[0], StepOptions{})
 	} else {
-		p.Next = m.checkControllers()
+		p.Next = m.CheckControllers()
 		p.Next.Reasons = append(p.Next.Reasons, lost...)
 		p.Next.Go = len(p.Next.Reasons) == 0
 	}
 }
 
-// restartOutage returns what does not work while a broker is being replaced. It leaves out the quorum, because a broker that
-// is a voter is not replaced alone.
-func (m *migration) restartOutage(id int32) []string {
-	v := restartVerdict{Broker: id}
-	checkRestartPartitions(m.State, &v)
-	return v.Outage
-}
-
-func (m *migration) plannedBroker(id int32) plannedBroker {
-	b := plannedBroker{ID: id, Program: "not running", DataBytes: -1, FreeBytes: -1}
+func (m *Migration) plannedBroker(id int32) PlannedBroker {
+	b := PlannedBroker{ID: id, Program: "not running", DataBytes: -1, FreeBytes: -1}
 	for i := range m.Partitions {
 		if slices.Contains(m.Partitions[i].Replicas, id) {
 			b.Replicas++
@@ -189,19 +184,19 @@ func listenerSecurity(settings map[string]string) string {
 	return strings.Join(listeners, ",")
 }
 
-func (n *migratingNode) diskTrouble() (lines []string) {
+func (n *Node) diskTrouble() (lines []string) {
 	for _, d := range n.Dirs {
 		if d.Failed {
 			lines = append(lines, "the data directory "+d.Path+" has failed")
 		} else if d.Total > 0 && d.Free >= 0 && d.Free < d.Total/100*lowDiskPercent {
-			lines = append(lines, fmt.Sprintf("%s has only %s free, of %s", d.Path, size(d.Free), size(d.Total)))
+			lines = append(lines, fmt.Sprintf("%s has only %s free, of %s", d.Path, ops.FormatSize(d.Free), ops.FormatSize(d.Total)))
 		}
 	}
 	return lines
 }
 
 // supported returns the levels of a feature that this program supports. That is level 0 alone for an unknown feature.
-func (m *migration) supported(name string) metadata.FeatureRange {
+func (m *Migration) supported(name string) metadata.FeatureRange {
 	for _, f := range m.Supported {
 		if f.Name == name {
 			return f
@@ -212,8 +207,8 @@ func (m *migration) supported(name string) metadata.FeatureRange {
 
 // featureObstacles returns the feature levels at which a Barnabas cannot join. They do not matter if no broker is left to
 // replace.
-func (m *migration) featureObstacles() (lines []string) {
-	if !slices.ContainsFunc(slices.Collect(maps.Values(m.Nodes)), func(n *migratingNode) bool { return !n.IsOurs }) {
+func (m *Migration) featureObstacles() (lines []string) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(m.Nodes)), func(n *Node) bool { return !n.IsOurs }) {
 		return nil
 	}
 	if level := m.Levels[metadataVersion]; level < oldestJoinedLevel {
@@ -230,14 +225,14 @@ func (m *migration) featureObstacles() (lines []string) {
 
 const tieredKey = "remote.storage.enable"
 
-func (m *migration) topicObstacles() []string {
+func (m *Migration) topicObstacles() []string {
 	if topics := m.TopicKeys[tieredKey]; len(topics) > 0 {
 		return []string{"Barnabas has no tiered storage, and could not serve the remote records of " + someTopics(topics)}
 	}
 	return nil
 }
 
-func (m *migration) topicDifferences() (lines []string) {
+func (m *Migration) topicDifferences() (lines []string) {
 	for _, key := range slices.Sorted(maps.Keys(m.TopicKeys)) {
 		if key != tieredKey {
 			lines = append(lines, key+" has no effect in Barnabas: "+someTopics(m.TopicKeys[key]))
@@ -254,7 +249,7 @@ func someTopics(names []string) string {
 }
 
 // obstacles returns the reasons why a Barnabas with a broker's settings must not join Apache Kafka's controllers.
-func (n *migratingNode) obstacles() []string {
+func (n *Node) obstacles() []string {
 	lines := settingObstacles(n.Settings)
 	for _, name := range n.NotInFile {
 		lines = append(lines, name+" was changed while the broker ran, and Barnabas would use the old value: write the new one to server.properties, and restart the broker")
@@ -339,7 +334,7 @@ func (l *brokerLines) add(id int32, lines ...string) {
 func (l *brokerLines) lines() []string {
 	lines := []string{}
 	for _, line := range l.order {
-		lines = append(lines, "broker "+numbers(l.brokers[line])+": "+line)
+		lines = append(lines, "broker "+ops.FormatIDs(l.brokers[line])+": "+line)
 	}
 	return lines
 }

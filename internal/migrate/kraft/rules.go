@@ -1,4 +1,4 @@
-package cli
+package kraft
 
 import (
 	"cmp"
@@ -35,12 +35,12 @@ func isSmaller(a, b string) bool {
 	return a != b && (errA != nil || errB != nil || x < y)
 }
 
-func (f settingsFile) isOfController() bool {
+func (f SettingsFile) isOfController() bool {
 	return strings.Contains(f.Settings["process.roles"], "controller")
 }
 
 // lostRules returns a line for each setting in which the file of a controller is stricter than a running broker.
-func (m *migration) lostRules(files []settingsFile) []string {
+func (m *Migration) lostRules(files []SettingsFile) []string {
 	var lost brokerLines
 	for _, rule := range controllerRules {
 		value := func(settings map[string]string) string {
@@ -48,7 +48,7 @@ func (m *migration) lostRules(files []settingsFile) []string {
 		}
 		for _, b := range m.Brokers {
 			n := m.Nodes[b.ID]
-			at := slices.IndexFunc(files, func(f settingsFile) bool {
+			at := slices.IndexFunc(files, func(f SettingsFile) bool {
 				return n != nil && f.isOfController() && rule.stricter(value(f.Settings), value(n.Settings))
 			})
 			if at >= 0 {
@@ -60,8 +60,8 @@ func (m *migration) lostRules(files []settingsFile) []string {
 }
 
 // uncheckedRules returns a line for the controllers' settings that cannot be compared, because brokers do not tell theirs.
-func uncheckedRules(files []settingsFile) []string {
-	if !slices.ContainsFunc(files, func(f settingsFile) bool { return f.isOfController() && f.Settings[authorizerKey] != "" }) {
+func uncheckedRules(files []SettingsFile) []string {
+	if !slices.ContainsFunc(files, func(f SettingsFile) bool { return f.isOfController() && f.Settings[authorizerKey] != "" }) {
 		return nil
 	}
 	return []string{"super.users and allow.everyone.if.no.acl.found were not checked: under controllers of Barnabas, only the brokers' values apply to clients"}

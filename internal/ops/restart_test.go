@@ -1,4 +1,4 @@
-package cli
+package ops_test
 
 import (
 	"slices"
@@ -53,7 +53,7 @@ func TestRestartVerdict(t *testing.T) {
 			Quorum: &ops.Quorum{Leader: 1, Voters: []ops.Voter{{ID: 1, InSync: true}}}}},
 		{name: "metadata in ZooKeeper", broker: 1, state: ops.State{Brokers: brokers()}},
 	} {
-		v := checkRestart(&tt.state, tt.broker)
+		v := ops.CheckRestart(&tt.state, tt.broker)
 		if v.CanRestart != (tt.reason == "") || !strings.Contains(strings.Join(v.Reasons, "\n"), tt.reason) ||
 			(len(v.Outage) > 0) != (tt.outage != "") || !strings.Contains(strings.Join(v.Outage, "\n"), tt.outage) {
 			t.Errorf("%s: %+v", tt.name, v)

@@ -1,0 +1,58 @@
+package ops
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// FormatIDs formats ids for a message: "1,2", or "-" if there are none.
+func FormatIDs(ids []int32) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = strconv.Itoa(int(id))
+	}
+	return cmp.Or(strings.Join(texts, ","), "-")
+}
+
+// FormatSize formats a number of bytes for a message, as in "1.5 GiB". A negative number means unknown, and yields "-".
+func FormatSize(n int64) string {
+	if n < 0 {
+		return "-"
+	}
+	if n < 1024 {
+		return strconv.FormatInt(n, 10) + " B"
+	}
+	value, unit := float64(n), 0
+	for value >= 1024 && unit < 5 {
+		value /= 1024
+		unit++
+	}
+	return strconv.FormatFloat(value, 'f', 1, 64) + " " + "KMGTP"[unit-1:unit] + "iB"
+}
+
+// PartitionTally counts the partitions that share a problem, and keeps the first one to name in a message.
+type PartitionTally struct {
+	Count int
+	first *Partition
+}
+
+// Add counts a partition.
+func (t *PartitionTally) Add(p *Partition) {
+	t.Count++
+	if t.first == nil {
+		t.first = p
+	}
+}
+
+// AppendLine appends a line that names the problem and the partitions, if there are any.
+func (t *PartitionTally) AppendLine(lines []string, problem string) []string {
+	switch t.Count {
+	case 0:
+		return lines
+	case 1:
+		return append(lines, fmt.Sprintf("%s: %s-%d", problem, t.first.Topic, t.first.Partition))
+	}
+	return append(lines, fmt.Sprintf("%s: %s-%d and %d more", problem, t.first.Topic, t.first.Partition, t.Count-1))
+}
