@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,7 @@ func completionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "completion bash|zsh|fish", Short: "print a shell script for tab completion",
 		Long: `
-bash:  source <(barnabas completion bash)        in ~/.bashrc; needs the package bash-completion
+bash:  source <(barnabas completion bash)        in ~/.bashrc
 zsh:   source <(barnabas completion zsh)         in ~/.zshrc, after compinit
 fish:  barnabas completion fish | source         in ~/.config/fish/config.fish`,
 		Args:      ArgCount(1, 1),
@@ -24,7 +25,11 @@ fish:  barnabas completion fish | source         in ~/.config/fish/config.fish`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch args[0] {
 			case "bash":
-				return cmd.Root().GenBashCompletionV2(cmd.OutOrStdout(), true)
+				if err := cmd.Root().GenBashCompletionV2(cmd.OutOrStdout(), true); err != nil {
+					return err
+				}
+				_, err := io.WriteString(cmd.OutOrStdout(), bashFallback)
+				return err
 			case "zsh":
 				return cmd.Root().GenZshCompletion(cmd.OutOrStdout())
 			case "fish":
@@ -34,6 +39,13 @@ fish:  barnabas completion fish | source         in ~/.config/fish/config.fish`,
 		},
 	}
 }
+
+// bashFallback replaces the function of cobra's script that needs the package bash-completion, if that is not loaded.
+const bashFallback = `
+declare -F _get_comp_words_by_ref >/dev/null || __barnabas_init_completion() {
+    COMPREPLY=() words=("${COMP_WORDS[@]}") cword=$COMP_CWORD cur=${COMP_WORDS[COMP_CWORD]}
+}
+`
 
 // argumentCompleter completes the positional arguments of a command; see command.complete.
 func (e *env) argumentCompleter(positions []string) cobra.CompletionFunc {
