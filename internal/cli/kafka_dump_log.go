@@ -1,46 +1,26 @@
 package cli
 
 import (
-	"bufio"
-	"encoding/binary"
-	"fmt"
-	"io"
-	"os"
-	"path/filepath"
+	"errors"
 	"slices"
-	"sort"
-	"strconv"
-	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/recordjson"
-	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/internal/kafkatools/dumplog"
 )
-
-// kafkaDumpLog holds the options of kafka-dump-log.
-type kafkaDumpLog struct {
-	files                                       string
-	printData, deep, skipMetadata, verify, sane bool
-	maxBytes, maxMessageSize                    int64
-	decode                                      recordDecoder // nil: keys and values are printed as they are
-
-	out *bufio.Writer
-	// mismatches holds the inconsistencies to print at the end, by kind: 0 for offset indexes, 1 for time indexes and 2 for
-	// non-consecutive offsets.
-	mismatches [3][]string
-}
 
 // runKafkaDumpLog prints segments and their indexes. It reads files, not the cluster.
 func runKafkaDumpLog(e *env, args []string) error {
-	o := kafkaDumpLog{maxBytes: 1<<31 - 1}
+	o := dumplog.Options{MaxBytes: dumplog.NoLimit}
+	var files string
+	var ignored int64
 	f := e.newToolFlags()
-	f.string(&o.files, "files", 0, "FILE,...", "the .log, .index, .timeindex, .txnindex, .snapshot and .checkpoint files")
-	f.bool(&o.printData, "print-data-log", 0, "print keys and values too")
-	f.bool(&o.deep, "deep-iteration", 0, "print each record, not only each batch")
-	f.bool(&o.skipMetadata, "skip-record-metadata", 0, "do not print the metadata of each record")
-	f.bool(&o.verify, "verify-index-only", 0, "compare indexes with their logs, without printing them")
-	f.bool(&o.sane, "index-sanity-check", 0, "check that index files have a valid size, without printing them")
-	f.int64(&o.maxBytes, "max-bytes", 0, "BYTES", "read at most this many bytes of each .log file")
-	f.int64(&o.maxMessageSize, "max-message-size", 0, "BYTES", "accepted for compatibility: records may have any size")
+	f.string(&files, "files", 0, "FILE,...", "the .log, .index, .timeindex, .txnindex, .snapshot and .checkpoint files")
+	f.bool(&o.PrintData, "print-data-log", 0, "print keys and values too")
+	f.bool(&o.EachRecord, "deep-iteration", 0, "print each record, not only each batch")
+	f.bool(&o.SkipMetadata, "skip-record-metadata", 0, "do not print the metadata of each record")
+	f.bool(&o.VerifyIndexOnly, "verify-index-only", 0, "compare indexes with their logs, without printing them")
+	f.bool(&o.IndexSizeOnly, "index-sanity-check", 0, "check that index files have a valid size, without printing them")
+	f.int64(&o.MaxBytes, "max-bytes", 0, "BYTES", "read at most this many bytes of each .log file")
+	f.int64(&ignored, "max-message-size", 0, "BYTES", "accepted for compatibility: records may have any size")
 	var decoders [4]bool
 	f.bool(&decoders[0], "offsets-decoder", 0, "decode the records of __consumer_offsets")
 	f.bool(&decoders[1], "transaction-log-decoder", 0, "decode the records of __transaction_state")
@@ -50,283 +30,18 @@ func runKafkaDumpLog(e *env, args []string) error {
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
-	if o.files == "" {
+	if files == "" {
 		return &usageError{message: "Missing required argument \"[files]\""}
 	}
 	if i := slices.Index(decoders[:], true); i >= 0 {
-		o.printData = true
-		o.decode = [...]recordDecoder{decodeCoordinatorRecord(recordjson.Groups), decodeCoordinatorRecord(recordjson.Transactions), decodeMetadataRecord,
-			decodeCoordinatorRecord(recordjson.Shares)}[i]
+		o.Format = [...]dumplog.Format{dumplog.Offsets, dumplog.Transactions, dumplog.ClusterMetadata, dumplog.ShareGroupState}[i]
 	}
-	o.out = bufio.NewWriter(e.stdout)
-	defer o.out.Flush()
-	for _, file := range splitList(o.files) {
-		fmt.Fprintln(o.out, "Dumping", file)
-		if err := o.dump(file); err != nil {
-			return err
-		}
-	}
-	o.out.Flush()
-	for _, line := range slices.Concat(o.mismatches[:]...) {
-		fmt.Fprintln(e.stderr, line)
-	}
-	return nil
-}
-
-func (o *kafkaDumpLog) dump(file string) error {
-	switch filepath.Ext(file) {
-	case ".log", ".checkpoint":
-		return o.dumpSegment(file)
-	case ".index":
-		return o.dumpIndex(file, 8)
-	case ".timeindex":
-		return o.dumpIndex(file, 12)
-	case ".snapshot":
-		return o.dumpProducers(file)
-	case ".txnindex":
-		return o.dumpAborted(file)
-	}
-	fmt.Fprintln(o.out, "Ignoring unknown file", file)
-	return nil
-}
-
-// segmentBase returns the base offset of a segment, parsed from the name of one of its files.
-func segmentBase(file string) (int64, error) {
-	name, _, _ := strings.Cut(filepath.Base(file), ".")
-	base, err := strconv.ParseInt(name, 10, 64)
-	if err != nil {
-		return 0, &failure{what: "cannot read " + file, why: "its name does not begin with an offset"}
-	}
-	return base, nil
-}
-
-func (o *kafkaDumpLog) dumpSegment(file string) error {
-	if m := checkpointName().FindStringSubmatch(filepath.Base(file)); m != nil {
-		end, _ := strconv.ParseInt(m[1], 10, 64)
-		epoch, _ := strconv.Atoi(m[2])
-		fmt.Fprintf(o.out, "Snapshot end offset: %d, epoch: %d\n", end, epoch)
-	} else if base, err := segmentBase(file); err != nil {
-		return err
-	} else {
-		fmt.Fprintln(o.out, "Log starting offset:", base)
-	}
-	last, gaps := int64(-1), []string(nil)
-	size, read, err := eachBatch(file, o.maxBytes, func(position int64, batch []byte, h *protocol.RecordBatch) error {
-		o.printBatch(position, batch, h)
-		if !o.deep && !o.printData {
-			return nil
-		}
-		err := protocol.WalkRecords(batch, h, nil, func(r *protocol.Record) error {
-			if last >= 0 && r.Offset != last+1 {
-				gaps = append(gaps, fmt.Sprintf("  %d is followed by %d", last, r.Offset))
-			}
-			last = r.Offset
-			o.printRecord(h, r)
-			return nil
-		})
-		if err != nil {
-			fmt.Fprintf(o.out, "| the records of this batch cannot be read: %v\n", err)
-		}
-		return nil
-	})
-	if err == nil && read < size && o.maxBytes == 1<<31-1 {
-		fmt.Fprintf(o.out, "Found %d invalid bytes at the end of %s\n", size-read, filepath.Base(file))
-	}
-	o.tell(2, "Non-consecutive offsets in ", file, gaps)
-	return err
-}
-
-// tell records the inconsistencies found in a file, so that they can be printed at the end.
-func (o *kafkaDumpLog) tell(kind int, title, file string, lines []string) {
-	if len(lines) == 0 {
-		return
-	}
-	if full, err := filepath.Abs(file); err == nil {
-		file = full
-	}
-	o.mismatches[kind] = append(append(o.mismatches[kind], title+file), lines...)
-}
-
-// eachBatch calls fn for each batch of a segment. It returns the size of the file and the position at which the last
-// complete batch ends.
-func eachBatch(file string, most int64, fn func(position int64, batch []byte, h *protocol.RecordBatch) error) (size, position int64, err error) {
-	unreadable := func(err error) error { return &failure{what: "cannot read " + file, why: err.Error()} }
-	f, err := os.Open(file)
-	if err != nil {
-		return 0, 0, unreadable(err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return 0, 0, unreadable(err)
-	}
-	size = info.Size()
-	r := bufio.NewReaderSize(f, 1<<20)
-	var batch []byte
-	for position < min(size, most) {
-		head, err := r.Peek(protocol.BatchMagicPos + 1)
-		if err != nil {
-			break
-		}
-		_, _, length, err := protocol.PeekBatch(head)
-		if err != nil || position+int64(length) > size {
-			break
-		}
-		batch = slices.Grow(batch[:0], length)[:length]
-		if _, err := io.ReadFull(r, batch); err != nil {
-			return size, position, unreadable(err)
-		}
-		h, err := protocol.ParseBatch(batch)
-		if err != nil {
-			break
-		}
-		if err := fn(position, batch, &h); err != nil {
-			return size, position, err
-		}
-		position += int64(length)
-	}
-	return size, position, nil
-}
-
-func timestampType(h *protocol.RecordBatch) string {
+	err := dumplog.Dump(splitList(files), o, e.stdout, e.stderr)
 	switch {
-	case h.Magic == 0:
-		return "NoTimestampType"
-	case h.TimestampType() == protocol.LogAppendTime:
-		return "LogAppendTime"
-	}
-	return "CreateTime"
-}
-
-func codecName(codec protocol.Codec) string {
-	names := [...]string{"none", "gzip", "snappy", "lz4", "zstd"}
-	if int(codec) < len(names) {
-		return names[codec]
-	}
-	return fmt.Sprintf("unknown(%d)", codec)
-}
-
-func (o *kafkaDumpLog) printBatch(position int64, batch []byte, h *protocol.RecordBatch) {
-	if h.Magic >= 2 {
-		horizon := "OptionalLong.empty"
-		if ms, ok := h.DeleteHorizon(); ok {
-			horizon = fmt.Sprintf("OptionalLong[%d]", ms)
-		}
-		fmt.Fprintf(o.out, "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d producerId: %d producerEpoch: %d partitionLeaderEpoch: %d "+
-			"isTransactional: %t isControl: %t deleteHorizonMs: %s", h.BaseOffset, h.LastOffset(), h.RecordCount, h.BaseSequence, h.LastSequence(),
-			h.ProducerID, h.ProducerEpoch, h.LeaderEpoch, h.IsTransactional(), h.IsControl(), horizon)
-	} else {
-		fmt.Fprintf(o.out, "offset: %d", h.LastOffset())
-	}
-	fmt.Fprintf(o.out, " position: %d %s: %d size: %d magic: %d compresscodec: %s crc: %d isvalid: %t\n",
-		position, timestampType(h), h.MaxTimestamp, len(batch), h.Magic, codecName(h.Codec()), h.CRC, protocol.CheckCRC(batch) == nil)
-}
-
-func (o *kafkaDumpLog) printRecord(h *protocol.RecordBatch, r *protocol.Record) {
-	length := func(b []byte) int {
-		if b == nil {
-			return -1
-		}
-		return len(b)
-	}
-	showsData := o.printData && !h.IsControl()
-	if !o.skipMetadata || showsData && (r.Key != nil || r.Value != nil) {
-		o.out.WriteByte('|')
-	}
-	if !o.skipMetadata {
-		fmt.Fprintf(o.out, " offset: %d %s: %d keySize: %d valueSize: %d", r.Offset, timestampType(h), r.Timestamp, length(r.Key), length(r.Value))
-		if h.Magic >= 2 {
-			var keys []string
-			for _, header := range r.AppendHeaders(nil) {
-				keys = append(keys, string(header.Key))
-			}
-			fmt.Fprintf(o.out, " sequence: %d headerKeys: [%s]", r.Sequence, strings.Join(keys, ","))
-		}
-		if h.IsControl() {
-			o.out.WriteString(describeControl(r))
-		}
-	}
-	if showsData {
-		key, value := r.Key, r.Value
-		if o.decode != nil {
-			key, value = o.decode(r)
-		}
-		if key != nil {
-			o.out.WriteString(" key: " + javaText(key))
-		}
-		if value != nil {
-			o.out.WriteString(" payload: " + javaText(value))
-		}
-	}
-	o.out.WriteByte('\n')
-}
-
-// batchPlace holds the position, last offset and maximum timestamp of a batch, to check index entries against.
-type batchPlace struct{ position, last, timestamp int64 }
-
-// dumpIndex prints an offset index (8 bytes per entry) or a time index (12 bytes per entry) and compares it with its log.
-func (o *kafkaDumpLog) dumpIndex(file string, entrySize int) error {
-	base, err := segmentBase(file)
-	if err != nil {
-		return err
-	}
-	content, err := os.ReadFile(file)
-	if err != nil {
-		return &failure{what: "cannot read " + file, why: err.Error()}
-	}
-	isTime := entrySize == 12
-	if len(content) == 0 && !isTime {
-		fmt.Fprintln(o.out, file, "is empty.")
+	case err == nil:
 		return nil
+	case errors.As(err, new(*dumplog.ReadError)):
+		return &failure{what: err.Error()}
 	}
-	if o.sane {
-		if len(content)%entrySize != 0 {
-			return &toolError{text: fmt.Sprintf("%s has %d bytes, which is not a multiple of %d", file, len(content), entrySize)}
-		}
-		fmt.Fprintln(o.out, file, "passed sanity check.")
-		return nil
-	}
-	var batches []batchPlace
-	log := strings.TrimSuffix(file, filepath.Ext(file)) + ".log"
-	if _, _, err := eachBatch(log, 1<<62, func(position int64, _ []byte, h *protocol.RecordBatch) error {
-		batches = append(batches, batchPlace{position, h.LastOffset(), h.MaxTimestamp})
-		return nil
-	}); err != nil {
-		return err
-	}
-	var wrong []string
-	for i := 0; i+entrySize <= len(content); i += entrySize {
-		entry := content[i:]
-		if isTime {
-			timestamp, offset := int64(binary.BigEndian.Uint64(entry)), base+int64(binary.BigEndian.Uint32(entry[8:]))
-			if i > 0 && offset == base {
-				break // preallocated space after the last entry
-			}
-			at := sort.Search(len(batches), func(i int) bool { return batches[i].last >= offset })
-			if at < len(batches) && batches[at].timestamp != timestamp {
-				wrong = append(wrong, fmt.Sprintf("  Index timestamp: %d, log timestamp: %d", timestamp, batches[at].timestamp))
-			}
-			if !o.verify {
-				fmt.Fprintf(o.out, "timestamp: %d offset: %d\n", timestamp, offset)
-			}
-			continue
-		}
-		offset, position := base+int64(binary.BigEndian.Uint32(entry)), int64(binary.BigEndian.Uint32(entry[4:]))
-		if i > 0 && offset == base {
-			break
-		}
-		at := sort.Search(len(batches), func(i int) bool { return batches[i].position >= position })
-		if at < len(batches) && batches[at].last != offset {
-			wrong = append(wrong, fmt.Sprintf("  Index offset: %d, log offset: %d", offset, batches[at].last))
-		}
-		if !o.verify {
-			fmt.Fprintf(o.out, "offset: %d position: %d\n", offset, position)
-		}
-	}
-	if isTime {
-		o.tell(1, "Found timestamp mismatch in :", file, wrong)
-	} else {
-		o.tell(0, "Mismatches in :", file, wrong)
-	}
-	return nil
+	return &toolError{text: err.Error()}
 }

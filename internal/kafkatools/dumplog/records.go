@@ -1,4 +1,4 @@
-package cli
+package dumplog
 
 import (
 	"encoding/binary"
@@ -92,14 +92,14 @@ var checkpointName = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // dumpProducers prints a producer state snapshot.
-func (o *kafkaDumpLog) dumpProducers(file string) error {
+func (o *dumper) dumpProducers(file string) error {
 	content, err := os.ReadFile(file)
 	if err != nil {
-		return &failure{what: "cannot read " + file, why: err.Error()}
+		return &ReadError{File: file, Reason: err.Error()}
 	}
 	producers, err := log.ParseProducerSnapshot(content)
 	if err != nil {
-		return &failure{what: "cannot read " + file, why: err.Error()}
+		return &ReadError{File: file, Reason: err.Error()}
 	}
 	for _, p := range producers {
 		transaction := "OptionalLong.empty"
@@ -118,17 +118,17 @@ func (o *kafkaDumpLog) dumpProducers(file string) error {
 }
 
 // dumpAborted prints an index of aborted transactions.
-func (o *kafkaDumpLog) dumpAborted(file string) error {
+func (o *dumper) dumpAborted(file string) error {
 	content, err := os.ReadFile(file)
 	if err != nil {
-		return &failure{what: "cannot read " + file, why: err.Error()}
+		return &ReadError{File: file, Reason: err.Error()}
 	}
 	aborted, err := log.ParseTxnIndex(content)
 	for _, t := range aborted {
 		fmt.Fprintf(o.out, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n", t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
 	}
 	if err != nil {
-		return &failure{what: "cannot read " + file, why: err.Error()}
+		return &ReadError{File: file, Reason: err.Error()}
 	}
 	return nil
 }
