@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -107,9 +110,9 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	admin, missing := kadm.NewClient(client), ""
+	missing := ""
 	for {
-		now, err := c.missing(ctx, admin)
+		now, err := c.missing(ctx, client)
 		if err == nil && now == "" {
 			return nil
 		}
@@ -128,8 +131,9 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 }
 
 // missing describes the part of the condition that does not hold yet. It returns "" if the condition holds.
-func (c Condition) missing(ctx context.Context, admin *kadm.Client) (string, error) {
+func (c Condition) missing(ctx context.Context, client *kgo.Client) (string, error) {
 	if c.Records > 0 {
+		admin := kadm.NewClient(client)
 		starts, err := admin.ListStartOffsets(ctx, c.Topic)
 		if err != nil {
 			return "", err
@@ -151,12 +155,8 @@ func (c Condition) missing(ctx context.Context, admin *kadm.Client) (string, err
 	if c.Group == "" {
 		return "", nil
 	}
-	lags, err := admin.Lag(ctx, c.Group)
+	group, err := ops.DescribeGroup(ctx, ops.NewClient(client), c.Group)
 	if err != nil {
-		return "", err
-	}
-	group := lags[c.Group]
-	if err := group.Error(); err != nil {
 		return "", err
 	}
 	if c.Members > 0 && (group.State != "Stable" || len(group.Members) != c.Members) {
@@ -165,16 +165,46 @@ func (c Condition) missing(ctx context.Context, admin *kadm.Client) (string, err
 	if c.Lag == nil {
 		return "", nil
 	}
+	return c.missingLag(ctx, ops.NewClient(client), group)
+}
+
+// missingLag is the part of missing for c.Lag. It counts all partitions of the topics that the group reads, because a
+// partition without a committed offset has not been processed at all.
+func (c Condition) missingLag(ctx context.Context, client ops.Client, group *ops.Group) (string, error) {
+	offsets := ops.FetchOffsets(ctx, client, *group)[0]
+	if offsets.Err != nil {
+		return "", offsets.Err
+	}
+	topics := map[string]bool{}
+	for _, p := range offsets.Positions {
+		topics[p.Topic] = true
+	}
+	for _, m := range group.Members {
+		for _, topic := range slices.AppendSeq(m.Subscribed(), maps.Keys(m.Assigned)) {
+			topics[topic] = true
+		}
+	}
+	partitions, err := ops.PartitionsOf(ctx, client, slices.Collect(maps.Keys(topics)))
+	if err != nil {
+		return "", err
+	}
+	offsets.Include(partitions)
+	if err := ops.ReadLag(ctx, client, offsets); err != nil {
+		return "", err
+	}
 	committed, left := false, int64(0)
-	for _, l := range group.Lag.Sorted() {
-		if c.Topic != "" && l.Topic != c.Topic {
+	for _, p := range offsets.Positions {
+		if c.Topic != "" && p.Topic != c.Topic {
 			continue
 		}
-		if l.Err != nil {
-			return "", l.Err
+		if p.Err != nil {
+			return "", p.Err
 		}
-		committed = committed || l.Commit.At >= 0
-		left += l.Lag
+		if p.Unread < 0 {
+			return fmt.Sprintf("the start of %s is not known", p.TopicPartition), nil
+		}
+		committed = committed || p.Committed >= 0
+		left += p.Unread
 	}
 	switch {
 	case !committed:

@@ -88,7 +88,7 @@ func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now tim
 		return false, err
 	}
 	defer client.Close()
-	cluster := ops.NewCluster(client, stepTimeout, connect)
+	cluster := ops.NewCluster(ops.NewClient(client), stepTimeout, connect)
 	defer cluster.Close()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

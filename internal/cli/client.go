@@ -123,9 +123,12 @@ type admin struct {
 	ops  *ops.Cluster // created by the first call of cluster
 }
 
+// client returns the client for the functions of package ops.
+func (a *admin) client() ops.Client { return ops.NewClient(a.raw) }
+
 // cluster returns the operations on the brokers and replicas of the cluster.
 func (a *admin) cluster() *ops.Cluster {
-	a.once.Do(func() { a.ops = ops.NewCluster(a.raw, a.env.timeout, a.env.connect) })
+	a.once.Do(func() { a.ops = ops.NewCluster(a.client(), a.env.timeout, a.env.connect) })
 	return a.ops
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/spf13/cobra"
 )
 
@@ -98,9 +99,9 @@ func (e *env) clusterNames(what string) []string {
 			}
 			return err
 		}
-		listed, _ := a.listGroups(ctx, nil, nil)
+		listed, _ := ops.ListGroups(ctx, a.client(), nil, nil)
 		for _, g := range listed {
-			names = append(names, g.Group)
+			names = append(names, g.ID)
 		}
 		return nil
 	})

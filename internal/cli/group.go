@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func groupCommand() *command {
@@ -37,10 +36,10 @@ func groupListCommand() *command {
 				Coordinator  int32  `json:"coordinator"`
 			}
 			return e.asking(func(ctx context.Context, a *admin) error {
-				listed, errs := a.listGroups(ctx, states, types)
+				listed, errs := ops.ListGroups(ctx, a.client(), states, types)
 				rows := []row{}
 				for _, g := range listed {
-					rows = append(rows, row{g.Group, g.GroupState, g.GroupType, g.ProtocolType, g.coordinator})
+					rows = append(rows, row{g.ID, g.State, g.Type, g.ProtocolType, g.Coordinator.NodeID})
 				}
 				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
 				for _, r := range rows {
@@ -53,41 +52,6 @@ func groupListCommand() *command {
 			})
 		},
 	}
-}
-
-// listedGroup is a group that a broker coordinates.
-type listedGroup struct {
-	kmsg.ListGroupsResponseGroup
-	coordinator int32
-}
-
-// listGroups lists the groups of all coordinators, sorted by name, with an error for each broker that does not answer. An
-// empty list of states or types matches all groups.
-func (a *admin) listGroups(ctx context.Context, states, types []string) (listed []listedGroup, errs []error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	req.StatesFilter, req.TypesFilter = states, types
-	for _, shard := range a.raw.RequestSharded(ctx, req) {
-		err := shard.Err
-		if err == nil {
-			err = kerr.ErrorForCode(shard.Resp.(*kmsg.ListGroupsResponse).ErrorCode)
-		}
-		if err != nil {
-			errs = append(errs, failed(err, "cannot list groups%s", ofBroker(shard.Meta.NodeID)))
-			continue
-		}
-		for _, g := range shard.Resp.(*kmsg.ListGroupsResponse).Groups {
-			listed = append(listed, listedGroup{g, shard.Meta.NodeID})
-		}
-	}
-	slices.SortFunc(listed, func(a, b listedGroup) int { return strings.Compare(a.Group, b.Group) })
-	return listed, errs
-}
-
-func ofBroker(id int32) string {
-	if id < 0 {
-		return ""
-	}
-	return fmt.Sprintf(" of broker %d", id)
 }
 
 func groupDeleteCommand() *command {

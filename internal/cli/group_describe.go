@@ -1,15 +1,16 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // groupDescription is one group as describe shows it.
@@ -22,6 +23,8 @@ type groupDescription struct {
 	Members      []memberDescription `json:"members"`
 	Offsets      []groupOffset       `json:"offsets"`
 	TotalLag     int64               `json:"totalLag"`
+
+	groupType string // see ops.Group.Type
 }
 
 type memberDescription struct {
@@ -86,10 +89,7 @@ func groupOffsetsCommand() *command {
 				found := map[string]bool{}
 				t := newTable("GROUP", "TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG")
 				for _, group := range groups {
-					offsets, err := a.groupOffsets(ctx, group, nil)
-					if err == nil && len(offsets) == 0 {
-						_, err = a.describeGroups(ctx, []string{group}) // fails if the group does not exist
-					}
+					offsets, err := a.committedOffsets(ctx, group)
 					if err != nil {
 						errs = append(errs, err)
 						continue
@@ -117,17 +117,16 @@ func groupOffsetsCommand() *command {
 	}
 }
 
-// describeGroups describes the named groups, whether they use the classic or the consumer protocol.
+// describeGroups describes the named groups, of any type.
 func (a *admin) describeGroups(ctx context.Context, names []string) (all []groupDescription, err error) {
-	classic, err := a.DescribeGroups(ctx, names...)
-	if len(classic) == 0 && err != nil {
-		return nil, failed(err, "cannot describe groups")
-	}
 	var errs []error
 	for _, name := range names {
-		d, err := a.describeGroup(ctx, name, classic[name])
+		d, err := a.describeGroup(ctx, name)
 		if err != nil {
 			errs = append(errs, err)
+			if ctx.Err() != nil {
+				break // --timeout has expired, so the other groups would fail in the same way
+			}
 			continue
 		}
 		all = append(all, d)
@@ -135,28 +134,18 @@ func (a *admin) describeGroups(ctx context.Context, names []string) (all []group
 	return all, errors.Join(errs...)
 }
 
-func (a *admin) describeGroup(ctx context.Context, name string, classic kadm.DescribedGroup) (d groupDescription, err error) {
-	d = groupDescription{Group: name, State: classic.State, ProtocolType: classic.ProtocolType, Assignor: classic.Protocol,
-		Coordinator: brokerText(classic.Coordinator), Members: []memberDescription{}}
-	switch {
-	case errors.Is(classic.Err, kerr.GroupIDNotFound):
-		// A group that uses the newer consumer protocol can only be described with ConsumerGroupDescribe.
-		if err := a.describeConsumerGroup(ctx, &d, name, classic.Err); err != nil {
-			return d, err
-		}
-	case classic.Err != nil:
-		return d, failed(classic.Err, "cannot describe group %s", name)
-	default:
-		for _, m := range classic.Members {
-			d.Members = append(d.Members, classicMember(&m))
-		}
-	}
-	d.Offsets, err = a.groupOffsets(ctx, name, d.Members)
+func (a *admin) describeGroup(ctx context.Context, name string) (d groupDescription, err error) {
+	g, err := ops.DescribeGroup(ctx, a.client(), name)
 	if err != nil {
 		return d, err
 	}
-	for _, o := range d.Offsets {
-		d.TotalLag += max(o.Lag, 0)
+	d = groupDescription{Group: name, State: g.State, ProtocolType: g.ProtocolType, Assignor: g.Assignor,
+		Coordinator: brokerText(g.Coordinator), Members: []memberDescription{}, groupType: g.Type}
+	for _, m := range g.Members {
+		d.Members = append(d.Members, memberDescription{MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: m.Assigned})
+	}
+	if d.Offsets, d.TotalLag, err = a.groupOffsets(ctx, g); err != nil {
+		return d, err
 	}
 	if d.State == "Dead" && len(d.Members) == 0 && len(d.Offsets) == 0 {
 		return d, failed(kerr.GroupIDNotFound, "cannot describe group %s", name)
@@ -164,111 +153,43 @@ func (a *admin) describeGroup(ctx context.Context, name string, classic kadm.Des
 	return d, nil
 }
 
-func classicMember(m *kadm.DescribedGroupMember) memberDescription {
-	out := memberDescription{MemberID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Assigned: map[string][]int32{}}
-	if m.InstanceID != nil {
-		out.InstanceID = *m.InstanceID
+// groupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
+func (a *admin) groupOffsets(ctx context.Context, g *ops.Group) (all []groupOffset, totalLag int64, err error) {
+	offsets := ops.FetchOffsets(ctx, a.client(), *g)[0]
+	if offsets.Err != nil {
+		return nil, 0, offsets.Err
 	}
-	if assigned, ok := m.Assigned.AsConsumer(); ok {
-		for _, t := range assigned.Topics {
-			out.Assigned[t.Topic] = append(out.Assigned[t.Topic], t.Partitions...)
+	owners := g.Owners()
+	offsets.Include(slices.Collect(maps.Keys(owners)))
+	if err := ops.ReadLag(ctx, a.client(), offsets); err != nil {
+		return nil, 0, failed(err, "cannot list the end offsets of the partitions of group %s", g.ID)
+	}
+	all = []groupOffset{}
+	for _, p := range offsets.Positions {
+		o := groupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag, Metadata: p.Metadata}
+		if m := owners[p.TopicPartition]; m != nil {
+			o.MemberID, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
 		}
+		if p.Err != nil {
+			o.Error = p.Err.Error()
+		}
+		all = append(all, o)
 	}
-	return out
+	return all, offsets.TotalLag(), nil
 }
 
-func (a *admin) describeConsumerGroup(ctx context.Context, d *groupDescription, name string, classicErr error) error {
-	described, err := a.DescribeConsumerGroups(ctx, name)
-	g, ok := described[name]
-	if err != nil || !ok || g.Err != nil {
-		return failed(classicErr, "cannot describe group %s", name)
+// committedOffsets returns the entries of groupOffsets for the partitions that have a committed offset. It describes the
+// group only if it finds none: the group may not exist, or it may be a share group.
+func (a *admin) committedOffsets(ctx context.Context, name string) ([]groupOffset, error) {
+	offsets, _, err := a.groupOffsets(ctx, &ops.Group{ID: name})
+	if len(offsets) > 0 || err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return offsets, err
 	}
-	d.State, d.ProtocolType, d.Assignor, d.Coordinator = g.State, "consumer", g.AssignorName, brokerText(g.Coordinator)
-	for _, m := range g.Members {
-		out := memberDescription{MemberID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Assigned: map[string][]int32{}}
-		if m.InstanceID != nil {
-			out.InstanceID = *m.InstanceID
-		}
-		for _, t := range m.Assignment.Sorted() {
-			out.Assigned[t.Topic] = t.Partitions
-		}
-		d.Members = append(d.Members, out)
-	}
-	return nil
+	d, err := a.describeGroup(ctx, name)
+	return slices.DeleteFunc(d.Offsets, func(o groupOffset) bool { return o.Committed < 0 }), err
 }
 
-// groupOffsets returns one entry per partition, which combines the group's committed offset, the assigned member, and the
-// log start and end offsets.
-func (a *admin) groupOffsets(ctx context.Context, group string, members []memberDescription) ([]groupOffset, error) {
-	committed, err := a.FetchOffsets(ctx, group)
-	if err != nil {
-		return nil, failed(err, "cannot read the offsets of group %s", group)
-	}
-	type key struct {
-		topic     string
-		partition int32
-	}
-	at := map[key]int{}
-	all := []groupOffset{}
-	entry := func(topic string, partition int32) *groupOffset {
-		k := key{topic, partition}
-		i, ok := at[k]
-		if !ok {
-			i = len(all)
-			at[k] = i
-			all = append(all, groupOffset{Topic: topic, Partition: partition, Committed: -1, Start: -1, End: -1, Lag: -1})
-		}
-		return &all[i]
-	}
-	for _, o := range committed.Sorted() {
-		out := entry(o.Topic, o.Partition)
-		out.Committed, out.Metadata = o.At, o.Metadata
-		if o.Err != nil {
-			out.Committed, out.Error = -1, o.Err.Error()
-		}
-	}
-	for _, m := range members {
-		for topic, partitions := range m.Assigned {
-			for _, p := range partitions {
-				out := entry(topic, p)
-				out.MemberID, out.ClientID, out.Host = m.MemberID, m.ClientID, m.Host
-			}
-		}
-	}
-	if len(all) == 0 {
-		return all, nil
-	}
-	topics := map[string]bool{}
-	for i := range all {
-		topics[all[i].Topic] = true
-	}
-	names := sortedKeys(topics)
-	start, err1 := a.ListStartOffsets(ctx, names...)
-	end, err2 := a.ListEndOffsets(ctx, names...)
-	if err := cmp.Or(err1, err2); err != nil && len(end) == 0 {
-		return nil, failed(err, "cannot list the end offsets of the partitions of group %s", group)
-	}
-	for i := range all {
-		o := &all[i]
-		if s, ok := start.Lookup(o.Topic, o.Partition); ok && s.Err == nil {
-			o.Start = s.Offset
-		}
-		e, ok := end.Lookup(o.Topic, o.Partition)
-		switch {
-		case ok && e.Err == nil:
-			o.End = e.Offset
-			if o.Committed >= 0 {
-				o.Lag = max(e.Offset-o.Committed, 0)
-			}
-		case ok && o.Error == "":
-			o.Error = e.Err.Error()
-		}
-	}
-	slices.SortFunc(all, func(a, b groupOffset) int { return comparePartitions(a.Topic, a.Partition, b.Topic, b.Partition) })
-	return all, nil
-}
-
-func brokerText(b kadm.BrokerDetail) string {
+func brokerText(b kgo.BrokerMetadata) string {
 	if b.Host == "" {
 		return number(b.NodeID)
 	}

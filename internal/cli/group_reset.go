@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -42,6 +45,25 @@ func (p *resetPlan) setTime(now time.Time) (err error) {
 		p.time, err = durationAgo(p.duration, now)
 	}
 	return err
+}
+
+// reset returns the method that the flags choose. The caller adds the partitions, and the offsets of a file.
+func (p *resetPlan) reset() ops.Reset {
+	switch {
+	case p.earliest:
+		return ops.Reset{Method: ops.ToEarliest}
+	case p.latest:
+		return ops.Reset{Method: ops.ToLatest}
+	case p.offset != nil:
+		return ops.Reset{Method: ops.ToOffset, Offset: *p.offset}
+	case p.shift != nil:
+		return ops.Reset{Method: ops.ShiftBy, Offset: *p.shift}
+	case p.file != "":
+		return ops.Reset{Method: ops.ToListed, Offsets: map[protocol.TopicPartition]int64{}}
+	case p.current:
+		return ops.Reset{Method: ops.ToCurrent}
+	}
+	return ops.Reset{Method: ops.ToTime, Time: p.time}
 }
 
 func groupResetCommand() *command {
@@ -113,33 +135,19 @@ func durationAgo(s string, now time.Time) (time.Time, error) {
 	return now.Add(-d), nil
 }
 
-// resetOffset is the old and the new committed offset of one partition.
-type resetOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	From      int64  `json:"from"` // the old committed offset, or -1 if there was none
-	Offset    int64  `json:"offset"`
-	note      string
-}
+// resetOffset is one line of a plan.
+type resetOffset = ops.OffsetChange
 
 func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics []string, plan resetPlan, execute bool) error {
-	described, err := a.DescribeGroups(ctx, group)
+	g, err := a.groupToReset(ctx, group)
 	if err != nil {
-		return failed(err, "cannot describe group %s", group)
+		return err
 	}
-	d := described[group]
-	if d.Err != nil && !errors.Is(d.Err, kerr.GroupIDNotFound) {
-		return failed(d.Err, "cannot describe group %s", group)
-	}
-	if len(d.Members) > 0 {
-		return &failure{what: "cannot reset the offsets of group " + group, why: fmt.Sprintf("it has %s and is %s", count(len(d.Members), "member"), d.State),
+	if len(g.Members) > 0 {
+		return &failure{what: "cannot reset the offsets of group " + group, why: fmt.Sprintf("it has %s and is %s", count(len(g.Members), "member"), g.State),
 			do: remedy(kerr.NonEmptyGroup)}
 	}
-	committed, err := a.FetchOffsets(ctx, group)
-	if err != nil {
-		return failed(err, "cannot read the offsets of group %s", group)
-	}
-	moves, err := e.planReset(ctx, a, committed, topics, plan)
+	moves, err := e.planReset(ctx, a, g, topics, plan)
 	if err != nil {
 		return err
 	}
@@ -148,7 +156,7 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
 	for _, m := range moves {
-		t.row(m.Topic, number(m.Partition), orDash(m.From), number(m.Offset), m.note)
+		t.row(m.Topic, number(m.Partition), orDash(m.From), number(m.Offset), m.Note)
 	}
 	if !execute {
 		return e.show(moves, func(w io.Writer) error {
@@ -165,113 +173,53 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 	return e.show(moves, t.writeTo)
 }
 
-// commitMoves commits the new offsets.
-func (a *admin) commitMoves(ctx context.Context, group string, moves []resetOffset) error {
-	if len(moves) == 0 {
-		return nil
+// groupToReset describes a group. A group that does not exist has no members; a commit creates it.
+func (a *admin) groupToReset(ctx context.Context, id string) (*ops.Group, error) {
+	g, err := ops.DescribeGroup(ctx, a.client(), id)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return &ops.Group{ID: id}, nil
 	}
-	commit := kadm.Offsets{}
-	for _, m := range moves {
-		commit.AddOffset(m.Topic, m.Partition, m.Offset, -1)
-	}
-	resp, err := a.CommitOffsets(ctx, group, commit)
-	if err != nil {
-		return failed(err, "cannot commit offsets of group %s", group)
-	}
-	var errs []error
-	for _, r := range resp.Sorted() {
-		errs = append(errs, failed(r.Err, "cannot commit the offset of group %s in %s-%d", group, r.Topic, r.Partition))
-	}
-	return errors.Join(errs...)
+	return g, err
 }
 
-// planReset computes the new offset of each partition, clamped to the start and end offsets of its log.
-func (e *env) planReset(ctx context.Context, a *admin, committed kadm.OffsetResponses, topics []string, plan resetPlan) ([]resetOffset, error) {
-	set := kadm.TopicsSet{}
-	var fromFile map[string]map[int32]int64
-	var err error
+// commitMoves commits the new offsets.
+func (a *admin) commitMoves(ctx context.Context, group string, moves []resetOffset) error {
+	return ops.CommitOffsets(ctx, a.client(), group, moves)
+}
+
+// planReset selects the partitions that the flags name, and plans their new offsets.
+func (e *env) planReset(ctx context.Context, a *admin, g *ops.Group, topics []string, plan resetPlan) ([]resetOffset, error) {
+	current := ops.FetchOffsets(ctx, a.client(), *g)[0]
+	if current.Err != nil {
+		return nil, current.Err
+	}
+	reset := plan.reset()
 	switch {
 	case plan.file != "":
-		if fromFile, err = readPlan(&plan, e.stdin); err != nil {
+		fromFile, err := readPlan(&plan, e.stdin)
+		if err != nil {
 			return nil, err
 		}
 		for topic, partitions := range fromFile {
-			for p := range partitions {
-				set.Add(topic, p)
+			for p, offset := range partitions {
+				reset.Offsets[protocol.TopicPartition{Topic: topic, Partition: p}] = offset
 			}
 		}
+		reset.Partitions = slices.Collect(maps.Keys(reset.Offsets))
 	case len(topics) > 0:
-		if set, err = a.partitionsOf(ctx, topics); err != nil {
+		set, err := a.partitionsOf(ctx, topics)
+		if err != nil {
 			return nil, err
 		}
+		set.Each(func(topic string, p int32) {
+			reset.Partitions = append(reset.Partitions, protocol.TopicPartition{Topic: topic, Partition: p})
+		})
 	default:
-		committed.Each(func(o kadm.OffsetResponse) { set.Add(o.Topic, o.Partition) })
-	}
-	if len(set) == 0 {
-		return nil, nil
-	}
-	names := set.Topics()
-	start, err := a.ListStartOffsets(ctx, names...)
-	if err != nil {
-		return nil, failed(err, "cannot list offsets")
-	}
-	end, err := a.ListEndOffsets(ctx, names...)
-	if err != nil {
-		return nil, failed(err, "cannot list offsets")
-	}
-	var atTime kadm.ListedOffsets
-	if !plan.time.IsZero() {
-		if atTime, err = a.ListOffsetsAfterMilli(ctx, plan.time.UnixMilli(), names...); err != nil {
-			return nil, failed(err, "cannot list offsets")
+		for _, p := range current.Positions {
+			reset.Partitions = append(reset.Partitions, p.TopicPartition)
 		}
 	}
-	moves := []resetOffset{}
-	for _, topic := range set.Sorted() {
-		for _, p := range topic.Partitions {
-			first, ok1 := start.Lookup(topic.Topic, p)
-			last, ok2 := end.Lookup(topic.Topic, p)
-			if err := errors.Join(first.Err, last.Err); err != nil || !ok1 || !ok2 {
-				if err == nil {
-					err = kerr.UnknownTopicOrPartition
-				}
-				return nil, failed(err, "cannot list offsets of %s-%d", topic.Topic, p)
-			}
-			m := resetOffset{Topic: topic.Topic, Partition: p, From: -1}
-			if c, ok := committed.Lookup(topic.Topic, p); ok && c.Err == nil {
-				m.From = c.At
-			}
-			switch {
-			case plan.earliest:
-				m.Offset = first.Offset
-			case plan.latest:
-				m.Offset = last.Offset
-			case plan.offset != nil:
-				m.Offset = *plan.offset
-			case plan.file != "":
-				m.Offset = fromFile[topic.Topic][p]
-			case !plan.time.IsZero():
-				// If all records are older, this is the log end offset.
-				if m.Offset, err = listedOffset(atTime, topic.Topic, p); err != nil {
-					return nil, failed(err, "cannot list offsets of %s-%d", topic.Topic, p)
-				}
-			case m.From < 0 && plan.shift != nil:
-				return nil, &failure{what: fmt.Sprintf("cannot shift the offset in %s-%d", topic.Topic, p), why: "none is committed"}
-			case plan.shift != nil:
-				m.Offset = m.From + *plan.shift
-			case m.From < 0:
-				m.Offset, m.note = last.Offset, "no committed offset: using the log end offset"
-			default:
-				m.Offset = m.From
-			}
-			if m.Offset < first.Offset {
-				m.Offset, m.note = first.Offset, "raised to the log start offset"
-			} else if m.Offset > last.Offset {
-				m.Offset, m.note = last.Offset, "lowered to the log end offset"
-			}
-			moves = append(moves, m)
-		}
-	}
-	return moves, nil
+	return ops.PlanReset(ctx, a.client(), current, reset)
 }
 
 // listedOffset returns the offset of a partition in a listing, or the partition's error.

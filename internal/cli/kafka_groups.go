@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -85,7 +86,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 		return &usageError{message: "this command needs --group or --all-groups"}
 	}
 	return e.asking(func(ctx context.Context, a *admin) error {
-		listed, errs := a.listGroups(ctx, nil, nil)
+		listed, errs := ops.ListGroups(ctx, a.client(), nil, nil)
 		if len(errs) > 0 {
 			return errs[0]
 		}
@@ -95,7 +96,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 		if o.allGroups {
 			o.groups = nil
 			for _, g := range listed {
-				o.groups = append(o.groups, g.Group)
+				o.groups = append(o.groups, g.ID)
 			}
 		}
 		switch {
@@ -110,18 +111,18 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 	})
 }
 
-func (e *env) kafkaListGroups(listed []listedGroup, o *kafkaGroups) error {
+func (e *env) kafkaListGroups(listed []ops.Group, o *kafkaGroups) error {
 	if !o.withState {
 		for _, g := range listed {
-			fmt.Fprintln(e.stdout, g.Group)
+			fmt.Fprintln(e.stdout, g.ID)
 		}
 		return nil
 	}
 	wanted := splitList(strings.ToLower(o.state))
 	fmt.Fprintf(e.stdout, "%-25s %-20s\n", "GROUP", "STATE")
 	for _, g := range listed {
-		if len(wanted) == 0 || slices.Contains(wanted, strings.ToLower(g.GroupState)) {
-			fmt.Fprintf(e.stdout, "%-25s %-20s\n", g.Group, g.GroupState)
+		if len(wanted) == 0 || slices.Contains(wanted, strings.ToLower(g.State)) {
+			fmt.Fprintf(e.stdout, "%-25s %-20s\n", g.ID, g.State)
 		}
 	}
 	return nil
@@ -129,8 +130,9 @@ func (e *env) kafkaListGroups(listed []listedGroup, o *kafkaGroups) error {
 
 func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups) error {
 	for _, name := range o.groups {
-		described, err := a.describeGroups(ctx, []string{name})
-		if errors.Is(err, kerr.GroupIDNotFound) {
+		described, err := a.describeGroup(ctx, name)
+		// Apache Kafka has other tools for share groups and streams groups.
+		if errors.Is(err, kerr.GroupIDNotFound) || described.groupType == ops.ShareGroup || described.groupType == ops.StreamsGroup {
 			if err := e.groupsError("Consumer group '%s' does not exist.", name); err != nil {
 				return err
 			}
@@ -139,7 +141,7 @@ func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups)
 		if err != nil {
 			return err
 		}
-		d := &described[0]
+		d := &described
 		switch d.State {
 		case "Empty":
 			fmt.Fprintf(e.stderr, "\nConsumer group '%s' has no active members.\n", name)
@@ -300,21 +302,20 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 	byGroup := map[string][]resetOffset{}
 	for _, group := range o.groups {
 		plan.group = group
-		described, err := a.DescribeGroups(ctx, group)
+		g, err := a.groupToReset(ctx, group)
 		if err != nil {
-			return failed(err, "cannot describe group %s", group)
+			return err
 		}
-		if d := described[group]; len(d.Members) > 0 {
-			if err := e.groupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, d.State); err != nil {
+		if o.allGroups && g.Type == ops.ShareGroup {
+			continue
+		}
+		if len(g.Members) > 0 {
+			if err := e.groupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State); err != nil {
 				return err
 			}
 			continue
 		}
-		committed, err := a.FetchOffsets(ctx, group)
-		if err != nil {
-			return failed(err, "cannot read the offsets of group %s", group)
-		}
-		if byGroup[group], err = e.planReset(ctx, a, committed, o.topics, plan); err != nil {
+		if byGroup[group], err = e.planReset(ctx, a, g, o.topics, plan); err != nil {
 			return err
 		}
 	}

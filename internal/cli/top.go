@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"golang.org/x/term"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // minTopInterval keeps top from putting constant load on a large cluster.
@@ -138,27 +140,25 @@ func (s *topSample) addTopics(starts kadm.ListedOffsets, before *topSample) {
 }
 
 func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
-	listed, err := a.ListGroups(ctx)
-	if err != nil && len(listed) == 0 {
-		return failed(err, "cannot list groups")
+	listed, errs := ops.ListGroups(ctx, a.client(), nil, nil)
+	if len(errs) > 0 && len(listed) == 0 {
+		return errs[0]
 	}
+	listed = slices.CompactFunc(listed, func(a, b ops.Group) bool { return a.ID == b.ID })
+	groups := ops.FetchOffsets(ctx, a.client(), listed...)
+	_ = ops.ReadLag(ctx, a.client(), groups...) // the status names the brokers that do not answer
 	old := map[string]int64{}
 	if before != nil {
 		for _, g := range before.Groups {
 			old[g.Group] = g.Lag
 		}
 	}
-	for name, response := range a.FetchManyOffsets(ctx, listed.Groups()...) {
-		if response.Err != nil {
+	for _, offsets := range groups {
+		if offsets.Err != nil {
 			continue
 		}
-		g := topGroup{Group: name, State: listed[name].State}
-		response.Fetched.Each(func(o kadm.OffsetResponse) {
-			if end, ok := s.ends.Lookup(o.Topic, o.Partition); ok && end.Err == nil && o.Err == nil && o.At >= 0 {
-				g.Lag += max(0, end.Offset-o.At)
-			}
-		})
-		if lag, ok := old[name]; ok {
+		g := topGroup{Group: offsets.Group.ID, State: offsets.Group.State, Lag: offsets.TotalLag()}
+		if lag, ok := old[g.Group]; ok {
 			g.Rate = float64(g.Lag-lag) / s.Time.Sub(before.Time).Seconds()
 		}
 		s.Groups = append(s.Groups, g)

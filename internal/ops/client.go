@@ -3,20 +3,34 @@ package ops
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Client sends Kafka requests on behalf of one user. It chooses the version of each request. A *kgo.Client is a Client.
+// Client sends Kafka requests on behalf of one user. It chooses the version of each request. See [NewClient].
 type Client interface {
 	// Request sends a request that one broker answers.
 	kmsg.Requestor
 	// RequestSharded splits a request among the brokers that must answer it, such as the leaders of its partitions or the
 	// coordinators of its groups. Each shard holds a part of the request, and its response or its error.
 	RequestSharded(context.Context, kmsg.Request) []kgo.ResponseShard
+	// RequestBroker sends a request to the broker with the given id.
+	RequestBroker(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error)
+}
+
+// NewClient returns a Client that sends its requests through cl, with the retries that cl is configured for.
+func NewClient(cl *kgo.Client) Client { return kgoClient{cl} }
+
+type kgoClient struct{ *kgo.Client }
+
+// RequestBroker implements Client.
+func (c kgoClient) RequestBroker(ctx context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
+	return c.Broker(int(id)).RetriableRequest(ctx, req)
 }
 
 // ClientOptions returns the options of a kgo client for short operations. The client gives up on a request after timeout.
@@ -98,4 +112,35 @@ func request[T kmsg.Response](ctx context.Context, to kmsg.Requestor, req kmsg.R
 		return none, err
 	}
 	return resp.(T), nil
+}
+
+// requestOneShard sends a request that concerns one group, and returns the response and the broker that sent it.
+func requestOneShard[T kmsg.Response](ctx context.Context, client Client, req kmsg.Request) (resp T, from kgo.BrokerMetadata, err error) {
+	shards := client.RequestSharded(ctx, req)
+	if len(shards) == 0 {
+		return resp, from, errNoAnswer
+	}
+	if shards[0].Err != nil {
+		return resp, from, shards[0].Err
+	}
+	return shards[0].Resp.(T), shards[0].Meta, nil
+}
+
+// requestIfServed sends a request to one broker. It returns kerr.UnsupportedVersion if that broker lacks the API. kgo has no
+// exported error for this case, so after a failure the broker is asked for its APIs.
+func requestIfServed[T kmsg.Response](ctx context.Context, client Client, broker int32, req kmsg.Request) (none T, err error) {
+	resp, err := client.RequestBroker(ctx, broker, req)
+	if err == nil {
+		return resp.(T), nil
+	}
+	if versions, versionsErr := client.RequestBroker(ctx, broker, APIVersionsRequest()); versionsErr == nil {
+		if versions := versions.(*kmsg.ApiVersionsResponse); versions.ErrorCode == 0 && !hasAPI(versions, req.Key()) {
+			return none, kerr.UnsupportedVersion
+		}
+	}
+	return none, err
+}
+
+func hasAPI(versions *kmsg.ApiVersionsResponse, key int16) bool {
+	return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 }

@@ -1,8 +1,8 @@
 // Package ops is what the console, the command line and the balancer do to a cluster by Kafka requests: it reads the state
 // of the cluster and the lag of groups, plans offset resets, and starts reassignments.
 //
-// A [Client] sends the requests. A *kgo.Client is one, and so is the console's client, which keeps its own bounds on time
-// and memory: this package starts no retries and keeps no cache. A [Cluster] adds connections to single brokers, which
+// A [Client] sends the requests. [NewClient] makes one of a kgo client. The console has its own, which keeps its bounds on time
+// and memory, because this package starts no retries and keeps no cache. A [Cluster] adds connections to single brokers, which
 // reading a [State] needs.
 //
 // The package works with any Kafka cluster, and the broker checks the rights of the client's user. It prints and logs

@@ -11,7 +11,8 @@ import (
 type Error struct {
 	Op     string // what did not work, as in "cannot list brokers"
 	Reason string // the broker's own message, or another explanation that is more exact than Err; may be empty
-	Err    error  // the cause: a *kerr.Error if a broker refused the request
+	Err    error  // the cause: a *kerr.Error if a broker refused the request; nil only if Reason is set
+	Topic  string // the topic, if an offset could not be listed or committed in one of its partitions
 }
 
 // Error implements error.

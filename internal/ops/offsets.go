@@ -88,3 +88,38 @@ func (l ListedOffsets) unreachable() (err error) {
 func compareNames(a, b protocol.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
+
+// PartitionsOf returns all partitions of the topics. It leaves out topics that do not exist.
+func PartitionsOf(ctx context.Context, client Client, topics []string) ([]protocol.TopicPartition, error) {
+	described, err := describeTopics(ctx, client, topics)
+	if err != nil {
+		return nil, failed(err, "cannot list topics")
+	}
+	var all []protocol.TopicPartition
+	for _, t := range described {
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil, failed(err, "cannot read topic %s", orEmpty(t.Topic))
+		}
+		for _, p := range t.Partitions {
+			all = append(all, protocol.TopicPartition{Topic: orEmpty(t.Topic), Partition: p.Partition})
+		}
+	}
+	return all, nil
+}
+
+// describeTopics returns the metadata of the named topics. It creates none.
+func describeTopics(ctx context.Context, client Client, names []string) ([]kmsg.MetadataResponseTopic, error) {
+	if len(names) == 0 {
+		return nil, nil // a request without names would return all topics
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := request[*kmsg.MetadataResponse](ctx, client, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Topics, nil
+}

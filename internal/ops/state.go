@@ -200,7 +200,7 @@ func (c *Cluster) serves(ctx context.Context, key int16) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key }), nil
+	return hasAPI(resp, key), nil
 }
 
 // APIVersionsRequest returns an ApiVersions request that names this program.

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
@@ -293,52 +295,38 @@ func (c *cluster) topic(name string) (*topicParts, error) {
 
 // Timestamps with which ListOffsets asks for the earliest and the latest offset.
 const (
-	atStart = -2
-	atEnd   = -1
+	atStart = ops.EarliestOffset
+	atEnd   = ops.LatestOffset
 )
 
 // offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
 // atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
 // Only the last case yields an error.
 func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
-	parts := map[int32]*kmsg.ListOffsetsRequest{}
+	var names []protocol.TopicPartition
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		for _, p := range topics[name].partitions {
-			if p.Leader < 0 || !wanted(name, p.Partition) {
-				continue
+			if p.Leader >= 0 && wanted(name, p.Partition) {
+				names = append(names, protocol.TopicPartition{Topic: name, Partition: p.Partition})
 			}
-			req := parts[p.Leader]
-			if req == nil {
-				req = kmsg.NewPtrListOffsetsRequest()
-				req.Version, req.ReplicaID = 7, -1
-				parts[p.Leader] = req
-			}
-			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name {
-				t := kmsg.NewListOffsetsRequestTopic()
-				t.Topic = name
-				req.Topics = append(req.Topics, t)
-			}
-			one := kmsg.NewListOffsetsRequestTopicPartition()
-			one.Partition, one.Timestamp, one.CurrentLeaderEpoch = p.Partition, at, -1
-			t := &req.Topics[len(req.Topics)-1]
-			t.Partitions = append(t.Partitions, one)
 		}
 	}
+	listed := ops.ListOffsets(c.ctx, &opsClient{cluster: c, topics: topics}, names, at)
 	found := map[protocol.TopicPartition]int64{}
-	err := askEach(c, parts, func(_ int32, resp *kmsg.ListOffsetsResponse) error {
-		var first error
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 && p.Offset >= 0 {
-					found[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
-				} else if first == nil {
-					first = denied(p.ErrorCode, nil, acl.Describe, acl.Topic(t.Topic))
-				}
-			}
+	var first error
+	for _, name := range names {
+		var code *kerr.Error
+		switch o := listed[name]; {
+		case o.Offset >= 0:
+			found[name] = o.Offset
+		case first != nil:
+		case errors.As(o.Err, &code):
+			first = denied(code.Code, nil, acl.Describe, acl.Topic(name.Topic))
+		default:
+			first = o.Err
 		}
-		return first
-	})
-	return found, err
+	}
+	return found, first
 }
 
 // every is a filter for cluster.offsets that selects all partitions.

@@ -2,18 +2,19 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/stats"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // groupsOnPage is the number of groups listed on one page. It is small because the page computes the lag of each group.
@@ -70,134 +71,37 @@ func (v *visit) groups() error {
 	if len(p.Rows) > groupsOnPage {
 		p.Next, p.Rows = p.Rows[groupsOnPage].ID, p.Rows[:groupsOnPage]
 	}
-	var ids []string
-	for _, g := range p.Rows {
-		if g.Type != "share" {
-			ids = append(ids, g.ID)
-		}
+	groups := make([]ops.Group, len(p.Rows))
+	for i, g := range p.Rows {
+		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
 	}
-	if positions, err := v.positions(ids); err == nil {
-		for i := range p.Rows {
-			if g, ok := positions[p.Rows[i].ID]; ok && g.err == nil {
-				p.Rows[i].Lag = g.lag()
+	client := v.client()
+	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
+	if err := ops.ReadLag(v.cluster.ctx, client, offsets...); err == nil {
+		for i, g := range offsets {
+			if g.Err == nil {
+				p.Rows[i].Lag = lagOf(g)
 			}
 		}
 	}
 	return v.show("groups", "Groups", "groups", p)
 }
 
-// position is a group's committed offset and lag in one partition.
+// position is a row in the table of a group's committed offsets. The console shows Unread as the lag.
 type position struct {
-	Topic      string
-	Partition  int32
-	Committed  int64 // -1 if no offset is committed
-	Start, End int64 // the partition's start and end offsets; -1 if unknown
-	Lag        int64 // -1: not known
-	Member     string
-	Chart      *chart // chart of the lag over time; nil if none has been recorded
+	ops.Position
+	Member string
+	Chart  *chart // chart of the lag over time; nil if none has been recorded
 }
 
-type groupPositions struct {
-	coordinator int32
-	all         []position // sorted by topic and partition
-	err         error
-}
-
-func (g *groupPositions) lag() (sum int64) {
-	for _, p := range g.all {
-		sum += max(p.Lag, 0)
+// lagOf returns the lag that the console shows for a group: the unread records of the partitions with a committed offset.
+func lagOf(g *ops.GroupOffsets) (sum int64) {
+	for _, p := range g.Positions {
+		if p.Committed >= 0 {
+			sum += max(p.Unread, 0)
+		}
 	}
 	return sum
-}
-
-// positions returns the committed offsets and the lag of each of the groups.
-func (c *cluster) positions(groups []string) (map[string]*groupPositions, error) {
-	found := map[string]*groupPositions{}
-	if len(groups) == 0 {
-		return found, nil
-	}
-	req := latest(kmsg.NewPtrFindCoordinatorRequest())
-	req.CoordinatorKeys = groups
-	resp, err := ask[*kmsg.FindCoordinatorResponse](c, anyBroker, req)
-	if err != nil {
-		return nil, err
-	}
-	parts := map[int32]*kmsg.OffsetFetchRequest{}
-	for _, co := range resp.Coordinators {
-		found[co.Key] = &groupPositions{coordinator: co.NodeID, err: denied(co.ErrorCode, co.ErrorMessage, acl.Describe, acl.Group(co.Key))}
-		if found[co.Key].err != nil {
-			continue
-		}
-		part := parts[co.NodeID]
-		if part == nil {
-			part = kmsg.NewPtrOffsetFetchRequest()
-			part.Version = 9
-			parts[co.NodeID] = part
-		}
-		g := kmsg.NewOffsetFetchRequestGroup()
-		g.Group, g.MemberEpoch, g.Topics = co.Key, -1, nil
-		part.Groups = append(part.Groups, g)
-	}
-	err = askEach(c, parts, func(_ int32, resp *kmsg.OffsetFetchResponse) error {
-		for _, g := range resp.Groups {
-			out := found[g.Group]
-			if out == nil {
-				continue
-			}
-			out.err = denied(g.ErrorCode, nil, acl.Describe, acl.Group(g.Group))
-			for _, t := range g.Topics {
-				for _, p := range t.Partitions {
-					if p.ErrorCode == 0 && p.Offset >= 0 {
-						out.all = append(out.all, position{t.Topic, p.Partition, p.Offset, -1, -1, -1, "", nil})
-					}
-				}
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return found, c.addEnds(found)
-}
-
-// addEnds fills in the start offset, end offset and lag of every position of the groups.
-func (c *cluster) addEnds(groups map[string]*groupPositions) error {
-	wanted := map[protocol.TopicPartition]bool{}
-	names := map[string]bool{}
-	for _, g := range groups {
-		for _, p := range g.all {
-			wanted[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}], names[p.Topic] = true, true
-		}
-	}
-	topics, err := c.topics(slices.Collect(maps.Keys(names)))
-	if err != nil {
-		return err
-	}
-	filter := func(topic string, partition int32) bool {
-		return wanted[protocol.TopicPartition{Topic: topic, Partition: partition}]
-	}
-	starts, _ := c.offsets(topics, filter, atStart) // errors are ignored: the affected offsets stay unknown
-	ends, _ := c.offsets(topics, filter, atEnd)
-	for _, g := range groups {
-		slices.SortFunc(g.all, func(a, b position) int {
-			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
-		for i := range g.all {
-			p := &g.all[i]
-			key := protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-			if start, ok := starts[key]; ok {
-				p.Start = start
-			}
-			if end, ok := ends[key]; ok {
-				p.End = end
-				if p.Committed >= 0 {
-					p.Lag = max(0, end-max(p.Committed, p.Start))
-				}
-			}
-		}
-	}
-	return nil
 }
 
 const (
@@ -219,12 +123,14 @@ type groupPage struct {
 	Charts      []chart
 	Incomplete  bool     // see overviewPage.Incomplete
 	Live        bool     // the browser reloads the page periodically
-	Topics      []string // the topics for which the group has committed offsets
+	Topics      []string // the topics whose committed offsets can be reset
 	Reset       resetForm
 	Plan        []move // what a reset would change
 	Planned     bool   // a preview of a reset was requested
 	Moved       int    // number of offsets that a reset has just changed
 	Failure     *failure
+
+	offsets *ops.GroupOffsets // all committed offsets, for the plan of a reset
 }
 
 type memberRow struct {
@@ -242,7 +148,7 @@ func (v *visit) group() error {
 
 func (v *visit) showGroup(p *groupPage) error {
 	if p.More = len(p.Positions) - positionsShown; p.More > 0 {
-		slices.SortStableFunc(p.Positions, func(a, b position) int { return cmp.Compare(b.Lag, a.Lag) })
+		slices.SortStableFunc(p.Positions, func(a, b position) int { return cmp.Compare(b.Unread, a.Unread) })
 		p.Positions = p.Positions[:positionsShown]
 	}
 	p.Members = p.Members[:min(len(p.Members), positionsShown)]
@@ -255,7 +161,7 @@ func (v *visit) showGroup(p *groupPage) error {
 	lags := answers.lags()
 	for i := range p.Positions {
 		o := &p.Positions[i]
-		if curve := lags[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]; len(curve) > 0 {
+		if curve := lags[o.TopicPartition]; len(curve) > 0 {
 			o.Chart = new(chartOf("Lag", curve, 0, answers.interval(), countText))
 		}
 	}
@@ -266,106 +172,42 @@ func (v *visit) groupPage(id string) (*groupPage, error) {
 	if id == "" {
 		return nil, inputError("the URL does not specify a group")
 	}
-	all, err := v.positions([]string{id})
+	client := v.client()
+	g, err := ops.DescribeGroup(v.cluster.ctx, client, id)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, inputError(fmt.Sprintf("there is no group %s", visible(id)))
+	}
 	if err != nil {
-		return nil, err
+		return nil, groupError(err, acl.Describe, id)
 	}
-	g := all[id]
-	if g == nil {
-		return nil, protocol.ErrCoordinatorNotAvailable
+	offsets := ops.FetchOffsets(v.cluster.ctx, client, *g)[0]
+	if offsets.Err != nil {
+		return nil, groupError(offsets.Err, acl.Describe, id)
 	}
-	if g.err != nil {
-		return nil, g.err
+	offsets.Positions = slices.DeleteFunc(offsets.Positions, func(o ops.Position) bool { return o.Committed < 0 })
+	_ = ops.ReadLag(v.cluster.ctx, client, offsets) // the page shows which offsets are not known
+
+	p := &groupPage{ID: id, State: g.State, Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID, Lag: lagOf(offsets), offsets: offsets,
+		Reset: resetForm{Topic: v.value("topic"), To: cmp.Or(v.value("to"), "earliest"), At: v.value("at")}}
+	for _, m := range g.Members {
+		row := memberRow{ID: m.ID, Instance: m.InstanceID, Client: m.ClientID, Host: m.Host}
+		for _, partitions := range m.Assigned {
+			row.Partitions += len(partitions)
+		}
+		p.Members = append(p.Members, row)
 	}
-	p := &groupPage{ID: id, Coordinator: g.coordinator, Positions: g.all, Lag: g.lag(), Reset: resetForm{Topic: v.value("topic"), To: cmp.Or(v.value("to"), "earliest"), At: v.value("at")}}
-	for _, o := range g.all {
-		if n := len(p.Topics); n == 0 || p.Topics[n-1] != o.Topic {
+	owners := g.Owners()
+	for _, o := range offsets.Positions {
+		row := position{Position: o}
+		if m := owners[o.TopicPartition]; m != nil {
+			row.Member = m.ID
+		}
+		p.Positions = append(p.Positions, row)
+		if n := len(p.Topics); g.Type != ops.ShareGroup && (n == 0 || p.Topics[n-1] != o.Topic) {
 			p.Topics = append(p.Topics, o.Topic)
 		}
-	}
-	assigned, err := v.members(p)
-	if err != nil {
-		return nil, err
-	}
-	for i := range p.Positions {
-		o := &p.Positions[i]
-		o.Member = assigned[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
 	}
 	p.Reset.Command = p.Reset.command(id, false)
 	p.Moved, _ = strconv.Atoi(v.value("moved"))
 	return p, nil
-}
-
-// members adds the state and the members of a group to the page. Each type of group needs a different request. It returns
-// the member to which each partition is assigned.
-func (v *visit) members(p *groupPage) (assigned map[protocol.TopicPartition]string, err error) {
-	assigned = map[protocol.TopicPartition]string{}
-	req := latest(kmsg.NewPtrDescribeGroupsRequest())
-	req.Groups = []string{p.ID}
-	resp, err := ask[*kmsg.DescribeGroupsResponse](v.cluster, p.Coordinator, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Groups) > 0 && protocol.ErrorCode(resp.Groups[0].ErrorCode) != protocol.ErrGroupIDNotFound {
-		g := &resp.Groups[0]
-		p.State, p.Type, p.Assignor = g.State, "classic", g.Protocol
-		for _, m := range g.Members {
-			row := memberRow{m.MemberID, text(m.InstanceID), m.ClientID, m.ClientHost, 0}
-			var a kmsg.ConsumerMemberAssignment
-			if g.ProtocolType == "consumer" && a.ReadFrom(m.MemberAssignment) == nil {
-				for _, t := range a.Topics {
-					row.Partitions += len(t.Partitions)
-					for _, part := range t.Partitions {
-						assigned[protocol.TopicPartition{Topic: t.Topic, Partition: part}] = m.MemberID
-					}
-				}
-			}
-			p.Members = append(p.Members, row)
-		}
-		return assigned, denied(g.ErrorCode, g.ErrorMessage, acl.Describe, acl.Group(p.ID))
-	}
-	if known, err := v.consumerMembers(p, assigned); known || err != nil {
-		return assigned, err
-	}
-	share := latest(kmsg.NewPtrShareGroupDescribeRequest())
-	share.GroupIDs = []string{p.ID}
-	described, err := ask[*kmsg.ShareGroupDescribeResponse](v.cluster, p.Coordinator, share)
-	if err != nil {
-		return nil, err
-	}
-	if len(described.Groups) == 0 || described.Groups[0].ErrorCode != 0 {
-		return nil, inputError(fmt.Sprintf("there is no group %s", visible(p.ID)))
-	}
-	g := &described.Groups[0]
-	p.State, p.Type, p.Assignor = g.GroupState, "share", g.Assignor
-	for _, m := range g.Members {
-		row := memberRow{m.MemberID, "", m.ClientID, m.ClientHost, 0}
-		for _, t := range m.Assignment.TopicPartitions {
-			row.Partitions += len(t.Partitions)
-		}
-		p.Members = append(p.Members, row)
-	}
-	return assigned, nil
-}
-
-func (v *visit) consumerMembers(p *groupPage, assigned map[protocol.TopicPartition]string) (known bool, err error) {
-	req := latest(kmsg.NewPtrConsumerGroupDescribeRequest())
-	req.Groups = []string{p.ID}
-	resp, err := ask[*kmsg.ConsumerGroupDescribeResponse](v.cluster, p.Coordinator, req)
-	if err != nil || len(resp.Groups) == 0 || resp.Groups[0].ErrorCode != 0 {
-		return false, err
-	}
-	g := &resp.Groups[0]
-	p.State, p.Type, p.Assignor = g.State, "consumer", g.AssignorName
-	for _, m := range g.Members {
-		row := memberRow{m.MemberID, text(m.InstanceID), m.ClientID, m.ClientHost, 0}
-		for _, t := range m.Assignment.TopicPartitions {
-			row.Partitions += len(t.Partitions)
-			for _, part := range t.Partitions {
-				assigned[protocol.TopicPartition{Topic: t.Topic, Partition: part}] = m.MemberID
-			}
-		}
-		p.Members = append(p.Members, row)
-	}
-	return true, nil
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // leaderless is a connection to a cluster in which no replica leads the only partition of the topic t.
@@ -30,7 +32,8 @@ func TestNoPlanWithoutALeader(t *testing.T) {
 	for _, to := range []string{"earliest", "latest", "time"} {
 		v := &visit{cluster: &cluster{ctx: t.Context(), conns: map[int32]*lane{}, options: &Options{
 			Connect: func(context.Context, *request.Caller, int32) (Conn, error) { return leaderless{}, nil }}}}
-		p := &groupPage{ID: "g", Reset: resetForm{To: to, At: "2026-01-31"}, Positions: []position{{Topic: "t", Committed: 3, Start: 0, End: 9}}}
+		p := &groupPage{ID: "g", Reset: resetForm{To: to, At: "2026-01-31"}, offsets: &ops.GroupOffsets{Group: &ops.Group{ID: "g"},
+			Positions: []ops.Position{{TopicPartition: protocol.TopicPartition{Topic: "t"}, Committed: 3, Start: 0, End: 9}}}}
 		if plan, err := v.plan(p); err == nil {
 			t.Errorf("to %s: the plan is %v", to, plan)
 		}

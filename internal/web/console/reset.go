@@ -1,15 +1,14 @@
 package console
 
 import (
+	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // resetForm is the form that moves the committed offsets of a group.
@@ -87,99 +86,58 @@ func (v *visit) reset() error {
 	return v.showGroup(p)
 }
 
+// target returns the offsets that the form asks for, without the partitions.
+func (f *resetForm) target() (ops.Reset, error) {
+	switch f.To {
+	case "earliest":
+		return ops.Reset{Method: ops.ToEarliest}, nil
+	case "latest":
+		return ops.Reset{Method: ops.ToLatest}, nil
+	case "offset":
+		n, err := strconv.ParseInt(f.At, 10, 64)
+		if err != nil || n < 0 {
+			return ops.Reset{}, inputError(fmt.Sprintf("%q is not a valid offset", f.At))
+		}
+		return ops.Reset{Method: ops.ToOffset, Offset: n}, nil
+	case "time":
+		when, err := parseTime(f.At)
+		return ops.Reset{Method: ops.ToTime, Time: when}, err
+	}
+	return ops.Reset{}, inputError("the target must be the earliest offset, the latest offset, a given offset or a time")
+}
+
 // plan returns what a reset changes.
 func (v *visit) plan(p *groupPage) ([]move, error) {
-	at, fixed := int64(atStart), int64(-1)
-	switch p.Reset.To {
-	case "earliest":
-	case "latest":
-		at = atEnd
-	case "offset":
-		n, err := strconv.ParseInt(p.Reset.At, 10, 64)
-		if err != nil || n < 0 {
-			return nil, inputError(fmt.Sprintf("%q is not a valid offset", p.Reset.At))
-		}
-		fixed = n
-	case "time":
-		when, err := parseTime(p.Reset.At)
-		if err != nil {
-			return nil, err
-		}
-		at = max(when.UnixMilli(), 0) // negative timestamps have special meanings in ListOffsets
-	default:
-		return nil, inputError("the target must be the earliest offset, the latest offset, a given offset or a time")
+	reset, err := p.Reset.target()
+	if err != nil {
+		return nil, err
 	}
-	wanted := map[protocol.TopicPartition]bool{}
-	names := []string{}
-	for _, o := range p.Positions {
+	for _, o := range p.offsets.Positions {
 		if p.Reset.Topic == "" || o.Topic == p.Reset.Topic {
-			wanted[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = true
-			if !slices.Contains(names, o.Topic) {
-				names = append(names, o.Topic)
-			}
+			reset.Partitions = append(reset.Partitions, o.TopicPartition)
 		}
 	}
-	if len(wanted) == 0 {
+	if len(reset.Partitions) == 0 {
 		return nil, inputError("the group has no committed offsets for the selected partitions")
 	}
-	if len(wanted) > maxMoves {
-		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(wanted), maxMoves))
+	if len(reset.Partitions) > maxMoves {
+		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(reset.Partitions), maxMoves))
 	}
-	topics, err := v.cluster.topics(names)
-	if err == nil {
-		err = checkLeaders(topics, wanted)
-	}
+	client := v.client()
+	changes, err := ops.PlanReset(v.cluster.ctx, client, p.offsets, reset)
 	if err != nil {
-		return nil, err
-	}
-	found, err := v.offsets(topics, func(topic string, partition int32) bool {
-		return wanted[protocol.TopicPartition{Topic: topic, Partition: partition}]
-	}, at)
-	if err != nil {
-		return nil, err
+		return nil, groupError(err, acl.Describe, p.ID)
 	}
 	plan := []move{}
-	for _, o := range p.Positions {
-		key := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-		if !wanted[key] {
-			continue
+	for _, c := range changes {
+		if t := client.topics[p.Reset.Topic]; t != nil && len(changes) < len(t.partitions) {
+			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(c.Partition)))
 		}
-		if t := topics[p.Reset.Topic]; t != nil && len(wanted) < len(t.partitions) {
-			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(o.Partition)))
-		}
-		to, ok := found[key]
-		if !ok {
-			to = o.End // all records are older than the given time
-		}
-		if fixed >= 0 {
-			to = min(max(fixed, o.Start), o.End)
-		}
-		if to < 0 {
-			return nil, fmt.Errorf("the offsets of partition %s-%d are not known", o.Topic, o.Partition)
-		}
-		if to != o.Committed {
-			plan = append(plan, move{o.Topic, o.Partition, o.Committed, to})
+		if c.Offset != c.From {
+			plan = append(plan, move{c.Topic, c.Partition, c.From, c.Offset})
 		}
 	}
 	return plan, nil
-}
-
-// checkLeaders returns an error if a wanted partition has no leader. Such a partition would be missing from the listed
-// offsets, which looks the same as having no record after the given time. The plan would then move the group to the end,
-// skipping everything that it has not read.
-func checkLeaders(topics map[string]*topicParts, wanted map[protocol.TopicPartition]bool) error {
-	led := 0
-	for name, t := range topics {
-		for _, p := range t.partitions {
-			if key := (protocol.TopicPartition{Topic: name, Partition: p.Partition}); p.Leader >= 0 && wanted[key] {
-				led++
-			}
-		}
-	}
-	if led < len(wanted) {
-		return inputError(fmt.Sprintf("cannot list the offsets of %s now, because there is no leader: try again later", plural(len(wanted)-led, "partition")))
-	}
-	return nil
 }
 
 // String encodes a move for the form that carries the plan. readPlan decodes it.
@@ -204,38 +162,15 @@ func readPlan(fields []string) (plan []move, err error) {
 	return plan, nil
 }
 
-// commit commits the offsets of a plan without joining the group. The coordinator rejects such a commit while the group has
-// members.
+// commit commits the offsets of a plan.
 func (v *visit) commit(p *groupPage) error {
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group, req.Generation = 8, p.ID, -1
-	for _, m := range p.Plan {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
-			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: m.Topic})
-		}
-		part := kmsg.NewOffsetCommitRequestTopicPartition()
-		part.Partition, part.Offset, part.Metadata = m.Partition, m.To, kmsg.StringPtr("")
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, part)
+	changes := make([]ops.OffsetChange, len(p.Plan))
+	for i, m := range p.Plan {
+		changes[i] = ops.OffsetChange{Topic: m.Topic, Partition: m.Partition, Offset: m.To}
 	}
-	resp, err := ask[*kmsg.OffsetCommitResponse](v.cluster, p.Coordinator, req)
-	if err != nil {
-		return err
+	err := ops.CommitOffsets(v.cluster.ctx, v.client(), p.ID, changes)
+	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.StaleMemberEpoch) {
+		return inputError("the group has members: stop its consumers, then move the offsets")
 	}
-	for _, t := range resp.Topics {
-		for _, part := range t.Partitions {
-			code := protocol.ErrorCode(part.ErrorCode)
-			if code == protocol.ErrUnknownMemberID || code == protocol.ErrStaleMemberEpoch {
-				return inputError("the group has members: stop its consumers, then move the offsets")
-			}
-			resource, op := acl.Topic(t.Topic), acl.Read
-			if code == protocol.ErrGroupAuthorizationFailed {
-				resource = acl.Group(p.ID)
-			}
-			if err := denied(part.ErrorCode, nil, op, resource); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return groupError(err, acl.Read, p.ID)
 }

@@ -1,0 +1,30 @@
+package cli_test
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestCommandsShowTheLagOfAShareGroup(t *testing.T) {
+	b := brokertest.Start(t)
+	b.CreateTopics(brokertest.Topic{Name: "t", Partitions: 1, Records: make([]brokertest.Record, 3)})
+	c, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	alter := kmsg.NewPtrAlterShareGroupOffsetsRequest()
+	alter.GroupID = "workers"
+	alter.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 1}}}}
+	if resp, err := alter.RequestWith(t.Context(), c); err != nil || resp.ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.expect("total lag 2", o.run(0, "group", "describe", "workers"))
+	o.expect(`"lag": 2`, o.run(0, "group", "offsets", "workers", "-o", "json"))
+	o.expect(`"lag":2`, o.run(0, "top", "-n", "1", "-o", "json"))
+	o.expect("it is a share group", o.run(1, "group", "reset-offsets", "workers", "--all-topics", "--to-earliest"))
+}

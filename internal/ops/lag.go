@@ -1,0 +1,229 @@
+package ops
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Position is how far a group has read in one partition. [FetchOffsets] sets Committed, and [ReadLag] the fields after it.
+// Each number is -1 if it is not known.
+type Position struct {
+	protocol.TopicPartition
+	Metadata  string
+	Committed int64 // -1 also if no offset is committed; in a share group, the first offset that is not finished
+	Start     int64 // the log start offset
+	End       int64 // the high watermark
+	// Lag is End minus Committed, as Apache Kafka's tools and the broker's metrics count it. It includes records that
+	// retention has deleted. In a share group it does not include finished records above Committed.
+	Lag int64
+	// Unread is the part of Lag that is still in the log. Without a committed offset, it is the whole log.
+	Unread int64
+	Err    error // why Committed or End is not known
+}
+
+func newPosition(name protocol.TopicPartition) Position {
+	return Position{TopicPartition: name, Committed: -1, Start: -1, End: -1, Lag: -1, Unread: -1}
+}
+
+// setLag records the offsets of the log, and computes the lag from them.
+func (p *Position) setLag(start, end ListedOffset) {
+	p.Start = start.Offset
+	p.End = end.Offset
+	if p.Err == nil {
+		p.Err = end.Err
+	}
+	if p.Err != nil {
+		return
+	}
+	if p.Lag < 0 && p.Committed >= 0 { // the coordinator of a share group has reported the lag already
+		p.Lag = max(0, p.End-p.Committed)
+	}
+	if first := max(p.Committed, p.Start); first >= 0 {
+		p.Unread = max(0, p.End-first)
+	}
+	if p.Lag >= 0 {
+		p.Unread = min(p.Unread, p.Lag)
+	}
+}
+
+// GroupOffsets holds the positions of one group.
+type GroupOffsets struct {
+	Group     *Group
+	Positions []Position // Invariant: sorted by topic and partition
+	Err       error      // why the group's offsets could not be read; Positions is empty then
+}
+
+// Find returns the group's position in a partition. If the group has none there, its Committed is -1.
+func (g *GroupOffsets) Find(name protocol.TopicPartition) Position {
+	i, found := slices.BinarySearchFunc(g.Positions, name, func(p Position, name protocol.TopicPartition) int { return compareNames(p.TopicPartition, name) })
+	if !found {
+		return newPosition(name)
+	}
+	return g.Positions[i]
+}
+
+// Include adds a position without a committed offset for each of the partitions that has no position yet.
+func (g *GroupOffsets) Include(partitions []protocol.TopicPartition) {
+	for _, name := range partitions {
+		g.Positions = append(g.Positions, newPosition(name))
+	}
+	g.sort() // stable, so an existing position comes before a new one of the same partition
+	g.Positions = slices.CompactFunc(g.Positions, func(a, b Position) bool { return a.TopicPartition == b.TopicPartition })
+}
+
+func (g *GroupOffsets) sort() {
+	slices.SortStableFunc(g.Positions, func(a, b Position) int { return compareNames(a.TopicPartition, b.TopicPartition) })
+}
+
+// TotalLag returns the sum of the lags that are known.
+func (g *GroupOffsets) TotalLag() (sum int64) {
+	for i := range g.Positions {
+		sum += max(g.Positions[i].Lag, 0)
+	}
+	return sum
+}
+
+// FetchOffsets reads the committed offsets of groups, with one request to each coordinator. It returns one entry for each
+// group, in the same order. A group needs only its ID, and its Type if it is a share group.
+func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupOffsets {
+	all := make([]*GroupOffsets, len(groups))
+	committing, sharing := offsetsByGroup{}, offsetsByGroup{}
+	for i := range groups {
+		kind := committing
+		if groups[i].Type == ShareGroup {
+			kind = sharing
+		}
+		if kind[groups[i].ID] == nil { // two brokers can list a group while its coordinator moves
+			kind[groups[i].ID] = &GroupOffsets{Group: &groups[i]}
+			kind.setErr(groups[i].ID, errNoAnswer)
+		}
+		all[i] = kind[groups[i].ID]
+	}
+	if len(committing) > 0 {
+		committing.fetchCommitted(ctx, client)
+	}
+	if len(sharing) > 0 {
+		sharing.fetchShared(ctx, client)
+	}
+	for _, g := range all {
+		g.sort()
+	}
+	return all
+}
+
+// offsetsByGroup collects the answers of the coordinators, by group id.
+type offsetsByGroup map[string]*GroupOffsets
+
+// setErr records the outcome for a group. It returns the group's entry if the answer has offsets for it, and nil otherwise.
+func (groups offsetsByGroup) setErr(id string, err error) *GroupOffsets {
+	g := groups[id]
+	if g == nil {
+		return nil
+	}
+	if g.Err = failed(err, "cannot read the offsets of group %s", id); g.Err != nil {
+		return nil
+	}
+	return g
+}
+
+// fetchCommitted asks for the offsets of classic, consumer and streams groups.
+func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for id := range groups {
+		g := kmsg.NewOffsetFetchRequestGroup() // no topics means all topics
+		g.Group = id
+		req.Groups = append(req.Groups, g)
+	}
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			part := shard.Req.(*kmsg.OffsetFetchRequest)
+			if len(part.Groups) == 0 { // before version 8, a request names one group
+				groups.setErr(part.Group, shard.Err)
+			}
+			for _, g := range part.Groups {
+				groups.setErr(g.Group, shard.Err)
+			}
+			continue
+		}
+		for _, answer := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+			g := groups.setErr(answer.Group, kerr.ErrorForCode(answer.ErrorCode))
+			if g == nil {
+				continue
+			}
+			for _, t := range answer.Topics {
+				for _, p := range t.Partitions {
+					position := newPosition(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+					if position.Err = kerr.ErrorForCode(p.ErrorCode); position.Err == nil {
+						position.Committed = p.Offset
+						position.Metadata = orEmpty(p.Metadata)
+					}
+					g.Positions = append(g.Positions, position)
+				}
+			}
+		}
+	}
+}
+
+// fetchShared asks for the start offsets of share groups. Since version 1 the answer has their lag too (KIP-1226).
+func (groups offsetsByGroup) fetchShared(ctx context.Context, client Client) {
+	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for id := range groups {
+		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id}) // no topics means all topics
+	}
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			for _, g := range shard.Req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
+				groups.setErr(g.GroupID, shard.Err)
+			}
+			continue
+		}
+		resp := shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse)
+		for _, answer := range resp.Groups {
+			g := groups.setErr(answer.GroupID, kerr.ErrorForCode(answer.ErrorCode))
+			if g == nil {
+				continue
+			}
+			for _, t := range answer.Topics {
+				for _, p := range t.Partitions {
+					position := newPosition(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+					if position.Err = kerr.ErrorForCode(p.ErrorCode); position.Err == nil {
+						position.Committed = p.StartOffset
+						if resp.Version >= 1 {
+							position.Lag = p.Lag
+						}
+					}
+					g.Positions = append(g.Positions, position)
+				}
+			}
+		}
+	}
+}
+
+// ReadLag asks the leaders for the start and end of each partition in which one of the groups has a position, and computes
+// the lag there. Call it once, after FetchOffsets: an end that was read before the last commit would make the lag too small.
+//
+// A partition whose leader does not answer has the error in its position. ReadLag returns an error only if no leader has
+// answered; the error is that of the client.
+func ReadLag(ctx context.Context, client Client, groups ...*GroupOffsets) error {
+	wanted := map[protocol.TopicPartition]bool{}
+	for _, g := range groups {
+		for i := range g.Positions {
+			wanted[g.Positions[i].TopicPartition] = true
+		}
+	}
+	names := slices.Collect(maps.Keys(wanted))
+	starts := ListOffsets(ctx, client, names, EarliestOffset)
+	ends := ListOffsets(ctx, client, names, LatestOffset)
+	for _, g := range groups {
+		for i := range g.Positions {
+			p := &g.Positions[i]
+			p.setLag(starts[p.TopicPartition], ends[p.TopicPartition])
+		}
+	}
+	return ends.unreachable()
+}

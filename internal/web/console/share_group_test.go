@@ -1,0 +1,23 @@
+package console_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestShareGroupHasLagAndNoReset(t *testing.T) {
+	c, alice := withTopic(t)
+	alter := kmsg.NewPtrAlterShareGroupOffsetsRequest()
+	alter.GroupID = "workers"
+	alter.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 1}}}}
+	if resp, err := alter.RequestWith(t.Context(), c); err != nil || resp.ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	alice.get("/group?id=workers")
+	alice.wants("the group", 200, "<dt>Lag</dt><dd>2</dd>", "<dd>share</dd>")
+	alice.post("/group/reset", "id", "workers", "to", "earliest")
+	alice.wants("a reset", 200, "it is a share group")
+	alice.get("/group?id=missing")
+	alice.wants("no group", 400, "There is no group missing")
+}
