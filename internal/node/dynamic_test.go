@@ -49,12 +49,14 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 	}
 	read := func() string {
 		c := s.broker.Config()
-		return fmt.Sprintf("%s %+v %+v %+v %+v %d %t", s.store.Image().Config(metadata.BrokerResource, "")["barnabas.drained.brokers"], c.Broker().Network, c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
+		stored := s.store.Image().Config(metadata.BrokerResource, "")
+		return fmt.Sprintf("%s %+v %+v %+v %+v %d %t", stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey], c.Broker().Network, c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
 	}
 	values := map[string]string{
 		"compression.gzip.level": "5", "compression.lz4.level": "5", "compression.type": "zstd", "log.cleanup.policy": "compact", "log.message.timestamp.type": "LogAppendTime",
 		"log.retention.bytes": "1000000", "log.retention.ms": "1000000", "log.flush.interval.ms": "1000", "log.roll.ms": "1000000", "log.roll.jitter.ms": "1000",
 		"max.connections.per.ip.overrides": "127.0.0.1:5", "errors.deadletterqueue.topic.name.prefix": "dead.", "barnabas.drained.brokers": "7", "barnabas.durable": "on",
+		metadata.UsedScramSeedsKey: "v1",
 	}
 	walked := 0
 	for _, k := range config.Keys(config.ScopeBroker) {
