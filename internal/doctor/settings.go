@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

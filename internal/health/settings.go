@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/internal/drift"
 )
 
 // answerPatience is how long the settings of another broker may be unknown before that is an incident.

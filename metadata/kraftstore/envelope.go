@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"github.com/barnabas-broker/barnabas/metadata/origin"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,7 +20,7 @@ import (
 // forwarded is a request that [send] puts into an Envelope.
 type forwarded struct {
 	kmsg.Request
-	client origin.Client
+	client metadata.Client
 }
 
 // maxForwardBytes limits a request of Forward. Any client that has logged in may create a token, and fields that the handler
@@ -29,9 +29,9 @@ const maxForwardBytes = 128 << 10
 
 // Forward sends a client's request to the controller as it is, in the version that is set, and returns the answer when the
 // image shows its effects. It is for delegation tokens, whose ids and times the controller chooses. The context must have an
-// [origin.Client]. If the controller changes during the request, the request may be carried out twice.
+// [metadata.Client]. If the controller changes during the request, the request may be carried out twice.
 func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
-	if _, ok := origin.Of(ctx); !ok {
+	if _, ok := metadata.ClientOf(ctx); !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "A request without a client cannot be forwarded.")
 	}
 	if len(r.AppendTo(nil)) > maxForwardBytes {

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/metadata/origin"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -34,7 +33,7 @@ func TestRefusedEnvelopeFailsTheCommand(t *testing.T) {
 		return answer, nil
 	}
 	c.mu.Unlock()
-	ctx := origin.With(t.Context(), origin.Client{PrincipalType: "User", PrincipalName: "alice", ByToken: true, Host: netip.MustParseAddr("::ffff:10.0.0.7")})
+	ctx := metadata.WithClient(t.Context(), metadata.Client{PrincipalType: "User", PrincipalName: "alice", ByToken: true, Host: netip.MustParseAddr("::ffff:10.0.0.7")})
 	if _, err := s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders"}}}); !errors.Is(err, protocol.ErrUnknownServerError) || len(codes) > 0 {
 		t.Errorf("%v, with the answers %v left", err, codes)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
-	"github.com/barnabas-broker/barnabas/metadata/origin"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -182,14 +181,14 @@ func (s *Store) catchUp(ctx context.Context) error {
 
 // command sends a command of a client to the controller and returns its answer when the image shows its effects. The result
 // mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect. If ctx has an
-// [origin.Client], the command is sent in the name of that client.
+// [metadata.Client], the command is sent in the name of that client.
 func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	ctx, done, err := s.begin(ctx, senderOf(ctx, thisBroker))
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
-	if client, ok := origin.Of(ctx); ok {
+	if client, ok := metadata.ClientOf(ctx); ok {
 		r = forwarded{r, client}
 	}
 	answer, mayRepeat, err = s.ownCommand(ctx, r)

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/metadata/origin"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 const (
@@ -31,7 +31,7 @@ var (
 
 // senderOf returns the sender for the client of a context, or otherwise if it has none.
 func senderOf(ctx context.Context, otherwise sender) sender {
-	c, ok := origin.Of(ctx)
+	c, ok := metadata.ClientOf(ctx)
 	if !ok {
 		return otherwise
 	}

@@ -13,13 +13,12 @@ import (
 	"testing/synctest"
 
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/metadata/origin"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func userContext(t *testing.T, name, host string) context.Context {
-	return origin.With(t.Context(), origin.Client{PrincipalType: "User", PrincipalName: name, Host: netip.MustParseAddr(host)})
+	return metadata.WithClient(t.Context(), metadata.Client{PrincipalType: "User", PrincipalName: name, Host: netip.MustParseAddr(host)})
 }
 
 func topicsNamed(names ...string) (c metadata.CreateTopics) {
