@@ -91,25 +91,25 @@ func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.
 	if len(a.superUsers) > 0 && a.superUsers[who] {
 		return Decision{Allowed: true, Reason: SuperUser}
 	}
-	q := a.question(who, host, op)
-	d := a.finish(s.decide(&q, resource))
+	q := a.newQuery(who, host, op)
+	d := a.applyOverrides(s.decide(&q, resource))
 	if !d.Refused() && a.needsNamingACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
-		return a.finish(Decision{Reason: ProtectedTopic, Covered: d.Covered})
+		return a.applyOverrides(Decision{Reason: ProtectedTopic, Covered: d.Covered})
 	}
 	return d
 }
 
-// question converts the arguments of an authorization check to the form that the index needs.
-func (a *StandardAuthorizer) question(who auth.Principal, host netip.Addr, op Operation) question {
-	q := question{who: who, host: host.Unmap(), network: host.Unmap().WithZone(""), op: op}
+// newQuery converts the arguments of an authorization check to the form that the index needs.
+func (a *StandardAuthorizer) newQuery(who auth.Principal, host netip.Addr, op Operation) accessQuery {
+	q := accessQuery{who: who, host: host.Unmap(), network: host.Unmap().WithZone(""), op: op}
 	if len(a.opts.Groups) > 0 {
 		q.groups = a.opts.Groups[who]
 	}
 	return q
 }
 
-// finish applies the options that take precedence over the ACLs.
-func (a *StandardAuthorizer) finish(d Decision) Decision {
+// applyOverrides applies the options that take precedence over the ACLs.
+func (a *StandardAuthorizer) applyOverrides(d Decision) Decision {
 	if d.Reason == DefaultDeny && !d.Covered && a.opts.AllowEveryoneIfNoACLFound {
 		return Decision{Allowed: true, Reason: DefaultAllow}
 	}
@@ -131,7 +131,7 @@ func (a *StandardAuthorizer) AuthorizeAny(who auth.Principal, host netip.Addr, o
 		return Decision{Allowed: true, Reason: SuperUser}
 	}
 	s := a.snapshot.Load()
-	q := a.question(who, host, op)
+	q := a.newQuery(who, host, op)
 	d := s.decide(&q, Resource{t, anyName})
 	if d.Reason == DefaultDeny && !d.Covered && a.opts.AllowEveryoneIfNoACLFound {
 		return Decision{Allowed: true, Reason: DefaultAllow}

@@ -26,12 +26,12 @@ type Cache struct {
 	snapshot *Snapshot
 	who      auth.Principal
 	host     netip.Addr
-	slots    []cached
+	slots    []cachedDecision
 	missed   int // cache misses since the last growth or reset
 	hand     int
 }
 
-type cached struct {
+type cachedDecision struct {
 	name     string
 	t        ResourceType
 	op       Operation
@@ -61,14 +61,14 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	d := a.decide(s, who, host, op, resource)
 	c.mu.Lock()
 	if c.snapshot == s && c.who == who && c.host == host {
-		c.put(hash, cached{resource.Name, resource.Type, op, d})
+		c.put(hash, cachedDecision{resource.Name, resource.Type, op, d})
 	}
 	c.mu.Unlock()
 	return d
 }
 
 // set returns the slots for a hash, or nil before the first decision is stored.
-func (c *Cache) set(hash uint64) []cached {
+func (c *Cache) set(hash uint64) []cachedDecision {
 	if len(c.slots) == 0 {
 		return nil
 	}
@@ -76,9 +76,9 @@ func (c *Cache) set(hash uint64) []cached {
 	return c.slots[at : at+cacheWays]
 }
 
-func (c *Cache) put(hash uint64, e cached) {
+func (c *Cache) put(hash uint64, e cachedDecision) {
 	if len(c.slots) == 0 || c.missed >= len(c.slots) && len(c.slots) < cacheMax {
-		c.slots = make([]cached, max(cacheMin, 2*len(c.slots)))
+		c.slots = make([]cachedDecision, max(cacheMin, 2*len(c.slots)))
 		c.missed = 0
 	}
 	c.missed++

@@ -136,21 +136,21 @@ func (a *Action) GrantCommand(d Decision) string {
 		return ""
 	}
 	if d.Reason == MatchingACL {
-		return d.Binding.command("delete", "--force")
+		return d.Binding.commandLine("delete", "--force")
 	}
 	b := Binding{ResourceType: a.Resource.Type, ResourceName: a.Resource.Name, PatternType: Literal,
 		Principal: a.Principal.String(), Host: Wildcard, Operation: a.Operation, Permission: Allow}
-	return b.command("create", "")
+	return b.commandLine("create", "")
 }
 
 // CreateCommand is the command that makes the ACL.
-func (b *Binding) CreateCommand() string { return b.command("create", "") }
+func (b *Binding) CreateCommand() string { return b.commandLine("create", "") }
 
 // DeleteCommand is the command that removes the ACL, without asking.
-func (b *Binding) DeleteCommand() string { return b.command("delete", "--force") }
+func (b *Binding) DeleteCommand() string { return b.commandLine("delete", "--force") }
 
-// command returns the command line "barnabas acl <verb>" for this ACL. The flags are the same as those of kafka-acls.sh.
-func (b *Binding) command(verb, more string) string {
+// commandLine returns the command line "barnabas acl <verb>" for this ACL. The flags are the same as those of kafka-acls.sh.
+func (b *Binding) commandLine(verb, more string) string {
 	var s strings.Builder
 	s.WriteString("barnabas acl " + verb)
 	flag := func(name, value string) {

@@ -50,9 +50,9 @@ func (a *StandardAuthorizer) whyNot(b *Binding, q *Action) string {
 		return "its host " + b.Host + " is neither an IP address nor a network, so it matches no client"
 	case !h.matches(q.Host.Unmap()):
 		return "it is for host " + b.Host
-	case (b.Operation.exact()|b.Operation.impliedBy(b.Permission))&(1<<q.Operation) != 0:
+	case (b.Operation.namedOperations()|b.Operation.impliedBy(b.Permission))&(1<<q.Operation) != 0:
 		return ""
-	case b.Permission == Deny && b.Operation.implied()&(1<<q.Operation) != 0:
+	case b.Permission == Deny && b.Operation.impliedOperations()&(1<<q.Operation) != 0:
 		return "a denial of " + b.Operation.Name() + " does not deny " + q.Operation.Name()
 	default:
 		return "it is for " + b.Operation.Name()
@@ -66,8 +66,8 @@ func (x Explanation) String() string {
 	if x.Decision.Refused() {
 		verdict = "denied"
 	}
-	fmt.Fprintf(&s, "%s %s on %s from host %s is %s: %s.\n", escaped(x.Action.Principal.String()), x.Action.Operation.Name(),
-		escaped(x.Action.Resource.String()), HostText(x.Action.Host), verdict, x.Decision.Why())
+	fmt.Fprintf(&s, "%s %s on %s from host %s is %s: %s.\n", escapeForLog(x.Action.Principal.String()), x.Action.Operation.Name(),
+		escapeForLog(x.Action.Resource.String()), HostText(x.Action.Host), verdict, x.Decision.Why())
 	for _, c := range x.ACLs {
 		mark, why := "  ", ""
 		switch {
@@ -76,9 +76,9 @@ func (x Explanation) String() string {
 		case x.Decision.Binding == c.Binding:
 			mark = "* "
 		}
-		fmt.Fprintf(&s, "%s%s %s from host %s: %s on %s:%s:%s%s\n", mark, c.Binding.Permission.Name(), escaped(c.Binding.Principal),
-			escaped(c.Binding.Host), c.Binding.Operation.Name(), c.Binding.ResourceType.Name(), c.Binding.PatternType,
-			escaped(c.Binding.ResourceName), escaped(why))
+		fmt.Fprintf(&s, "%s%s %s from host %s: %s on %s:%s:%s%s\n", mark, c.Binding.Permission.Name(), escapeForLog(c.Binding.Principal),
+			escapeForLog(c.Binding.Host), c.Binding.Operation.Name(), c.Binding.ResourceType.Name(), c.Binding.PatternType,
+			escapeForLog(c.Binding.ResourceName), escapeForLog(why))
 	}
 	if len(x.ACLs) == 0 {
 		s.WriteString("No ACL covers the resource.\n")
@@ -89,4 +89,4 @@ func (x Explanation) String() string {
 	return s.String()
 }
 
-func escaped(text string) string { return string(appendEscaped(nil, text)) }
+func escapeForLog(text string) string { return string(appendEscaped(nil, text)) }

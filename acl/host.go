@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// host is the host of an ACL, parsed when the ACL is stored. The zero value matches no client.
-type host struct {
+// hostPattern is the host of an ACL, parsed when the ACL is stored. The zero value matches no client.
+type hostPattern struct {
 	every   bool
 	address netip.Addr   // set if the ACL is for a single address
 	network netip.Prefix // set if the ACL is for a network; the host bits are zero
@@ -15,23 +15,23 @@ type host struct {
 // parseHost parses the host of an ACL: *, an address, or, as of Kafka 4.4, a network such as 10.0.0.0/8, whose host bits are
 // ignored. Apache Kafka compares addresses as text, in Java's full form for IPv6 (0:0:0:0:0:0:0:1); here all forms of an
 // address are equal. Anything else, such as a host name, matches no client, as in Apache Kafka.
-func parseHost(text string) (h host, ok bool) {
+func parseHost(text string) (h hostPattern, ok bool) {
 	if text == Wildcard {
-		return host{every: true}, true
+		return hostPattern{every: true}, true
 	}
 	if strings.Contains(text, "/") {
 		network, err := netip.ParsePrefix(text)
 		if err != nil || network.Addr().Is4In6() {
-			return host{}, false
+			return hostPattern{}, false
 		}
-		return host{network: network.Masked()}, true
+		return hostPattern{network: network.Masked()}, true
 	}
 	address, err := netip.ParseAddr(text)
-	return host{address: address.Unmap()}, err == nil
+	return hostPattern{address: address.Unmap()}, err == nil
 }
 
 // matches reports whether the host matches a client's address. The caller must have called Unmap on the address.
-func (h *host) matches(client netip.Addr) bool {
+func (h *hostPattern) matches(client netip.Addr) bool {
 	switch {
 	case h.every:
 		return true
@@ -42,7 +42,7 @@ func (h *host) matches(client netip.Addr) bool {
 }
 
 // includes reports whether h matches every address that the other host matches.
-func (h *host) includes(other *host) bool {
+func (h *hostPattern) includes(other *hostPattern) bool {
 	switch {
 	case h.every:
 		return true

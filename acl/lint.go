@@ -47,7 +47,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 			found = append(found, Finding{kind, b, other, text})
 		}
 		s.lintShape(b, add)
-		if other := s.shadow(b); other != nil {
+		if other := s.findShadowing(b); other != nil {
 			add(Shadowed, other, "another ACL already decides every request that this one matches")
 		}
 		if b.Permission == Deny && (b.Operation == Read || b.Operation == Write) && !s.deniesDescribe(b) {
@@ -86,7 +86,7 @@ func (s *Snapshot) lintShape(b *Binding, add func(kind string, other *Binding, t
 	if b.PatternType == Prefixed && b.ResourceName == Wildcard {
 		add(Inert, nil, "a prefixed * covers only names that begin with a star: did you mean a literal *?")
 	}
-	if b.Operation != All && !slices.Contains(b.ResourceType.Operations(), b.Operation) && b.Operation.implied() == 0 {
+	if b.Operation != All && !slices.Contains(b.ResourceType.Operations(), b.Operation) && b.Operation.impliedOperations() == 0 {
 		add(Misfit, nil, b.Operation.Name()+" has no effect on a "+b.ResourceType.Name())
 	}
 	if b.Permission != Allow {
@@ -105,9 +105,9 @@ func (s *Snapshot) lintShape(b *Binding, add func(kind string, other *Binding, t
 	}
 }
 
-// shadow returns another ACL that makes b useless: one that applies wherever b does, and has the
+// findShadowing returns another ACL that makes b useless: one that applies wherever b does, and has the
 // same permission or is a DENY.
-func (s *Snapshot) shadow(b *Binding) *Binding {
+func (s *Snapshot) findShadowing(b *Binding) *Binding {
 	candidates := s.Covering(Resource{b.ResourceType, b.ResourceName})
 	for _, c := range candidates {
 		if *c == *b || !c.includes(b) {
@@ -117,7 +117,7 @@ func (s *Snapshot) shadow(b *Binding) *Binding {
 		if isSame && b.Compare(c) < 0 {
 			continue // of two equivalent ACLs, report only one
 		}
-		if c.Permission == Deny && b.Permission == Allow && c.Operation != All && b.Operation.implied() != 0 {
+		if c.Permission == Deny && b.Permission == Allow && c.Operation != All && b.Operation.impliedOperations() != 0 {
 			continue // b still allows the operations that it implies
 		}
 		if c.Permission == b.Permission || c.Permission == Deny {

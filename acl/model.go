@@ -93,8 +93,8 @@ const (
 	operationCount = 16
 )
 
-// implied returns the bit set of the operations that an ALLOW of op also allows. A DENY implies nothing.
-func (op Operation) implied() uint32 {
+// impliedOperations returns the bit set of the operations that an ALLOW of op also allows. A DENY implies nothing.
+func (op Operation) impliedOperations() uint32 {
 	switch op {
 	case Read, Write, Delete, Alter:
 		return 1 << Describe
@@ -105,8 +105,8 @@ func (op Operation) implied() uint32 {
 	}
 }
 
-// exact returns the bit set of the operations that an ACL for op names: op itself, or every operation for All.
-func (op Operation) exact() uint32 {
+// namedOperations returns the bit set of the operations that an ACL for op names: op itself, or every operation for All.
+func (op Operation) namedOperations() uint32 {
 	switch {
 	case op == All:
 		return 1<<32 - 1

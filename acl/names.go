@@ -6,19 +6,19 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// names lists the names of an enumeration, indexed by value. Kafka has two spellings: TOPIC in the Java client and in its
+// enumNames lists the names of an enumeration, indexed by value. Kafka has two spellings: TOPIC in the Java client and in its
 // log, and Topic in its tools and in ZooKeeper.
-type names []string
+type enumNames []string
 
 var (
-	resourceTypeNames = names{"Unknown", "Any", "Topic", "Group", "Cluster", "TransactionalId", "DelegationToken", "User"}
-	patternTypeNames  = names{"Unknown", "Any", "Match", "Literal", "Prefixed"}
-	permissionNames   = names{"Unknown", "Any", "Deny", "Allow"}
-	operationNames    = names{"Unknown", "Any", "All", "Read", "Write", "Create", "Delete", "Alter", "Describe", "ClusterAction",
+	resourceTypeNames = enumNames{"Unknown", "Any", "Topic", "Group", "Cluster", "TransactionalId", "DelegationToken", "User"}
+	patternTypeNames  = enumNames{"Unknown", "Any", "Match", "Literal", "Prefixed"}
+	permissionNames   = enumNames{"Unknown", "Any", "Deny", "Allow"}
+	operationNames    = enumNames{"Unknown", "Any", "All", "Read", "Write", "Create", "Delete", "Alter", "Describe", "ClusterAction",
 		"DescribeConfigs", "AlterConfigs", "IdempotentWrite", "CreateTokens", "DescribeTokens", "TwoPhaseCommit"}
 )
 
-func (n names) name(i int8) string {
+func (n enumNames) name(i int8) string {
 	if i < 0 || int(i) >= len(n) {
 		return n[0]
 	}
@@ -26,7 +26,7 @@ func (n names) name(i int8) string {
 }
 
 // parse finds a name in any case, with or without underscores and hyphens; 0 if there is none.
-func (n names) parse(text string) int8 {
+func (n enumNames) parse(text string) int8 {
 	text = strings.NewReplacer("_", "", "-", "").Replace(text)
 	for i, name := range n {
 		if strings.EqualFold(name, text) {
@@ -36,8 +36,8 @@ func (n names) parse(text string) int8 {
 	return 0
 }
 
-// upper is the spelling with underscores: TRANSACTIONAL_ID.
-func upper(name string) string {
+// upperSnakeCase is the spelling with underscores: TRANSACTIONAL_ID.
+func upperSnakeCase(name string) string {
 	var b strings.Builder
 	for i, c := range name {
 		if i > 0 && c >= 'A' && c <= 'Z' {
@@ -52,7 +52,7 @@ func upper(name string) string {
 func (t ResourceType) Name() string { return resourceTypeNames.name(int8(t)) }
 
 // String is the spelling of Kafka's code: TRANSACTIONAL_ID.
-func (t ResourceType) String() string { return upper(t.Name()) }
+func (t ResourceType) String() string { return upperSnakeCase(t.Name()) }
 
 // ParseResourceType finds a resource type by its name, in any case and spelling;
 // UnknownResource if there is none.
@@ -64,7 +64,7 @@ func ParseResourceType(name string) ResourceType {
 func (t PatternType) Name() string { return patternTypeNames.name(int8(t)) }
 
 // String is the spelling of Kafka's code: PREFIXED.
-func (t PatternType) String() string { return upper(t.Name()) }
+func (t PatternType) String() string { return upperSnakeCase(t.Name()) }
 
 // ParsePatternType finds a pattern type by its name; UnknownPattern if there is none.
 func ParsePatternType(name string) PatternType { return PatternType(patternTypeNames.parse(name)) }
@@ -73,7 +73,7 @@ func ParsePatternType(name string) PatternType { return PatternType(patternTypeN
 func (op Operation) Name() string { return operationNames.name(int8(op)) }
 
 // String is the spelling of Kafka's code: DESCRIBE_CONFIGS.
-func (op Operation) String() string { return upper(op.Name()) }
+func (op Operation) String() string { return upperSnakeCase(op.Name()) }
 
 // ParseOperation finds an operation by its name, in any case and spelling;
 // UnknownOperation if there is none.
@@ -83,7 +83,7 @@ func ParseOperation(name string) Operation { return Operation(operationNames.par
 func (p Permission) Name() string { return permissionNames.name(int8(p)) }
 
 // String is the spelling of Kafka's code: ALLOW.
-func (p Permission) String() string { return upper(p.Name()) }
+func (p Permission) String() string { return upperSnakeCase(p.Name()) }
 
 // ParsePermission finds a permission by its name; UnknownPermission if there is none.
 func ParsePermission(name string) Permission { return Permission(permissionNames.parse(name)) }

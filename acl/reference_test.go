@@ -229,7 +229,7 @@ func checkDecision(t *testing.T, d Decision, r Resource, op Operation) {
 		t.Fatalf("decision %+v", d)
 	}
 	if b := d.Binding; b != nil {
-		if !b.covers(r) || (b.Permission == Allow) != d.Allowed || (b.Operation.exact()|b.Operation.impliedBy(b.Permission))&(1<<op) == 0 {
+		if !b.covers(r) || (b.Permission == Allow) != d.Allowed || (b.Operation.namedOperations()|b.Operation.impliedBy(b.Permission))&(1<<op) == 0 {
 			t.Fatalf("%v on %v names %v", op, r, b)
 		}
 	}

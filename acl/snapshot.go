@@ -20,8 +20,8 @@ type Snapshot struct {
 
 // typeIndex is the ACLs of one resource type.
 type typeIndex struct {
-	root     *node    // nil if there is none
-	wildcard *entries // ACLs for the literal name *
+	root     *radixNode   // nil if there is none
+	wildcard *patternACLs // ACLs for the literal name *
 	// byPrincipal indexes the same ACLs by principal, for decisions about any resource of the type.
 	// A change copies only the shard of its principal.
 	byPrincipal *[principalShards]*shard
@@ -30,8 +30,8 @@ type typeIndex struct {
 const principalShards = 64
 
 type shard struct {
-	edit  *edit
-	rules map[auth.Principal][]*rule
+	edit  *editID
+	rules map[auth.Principal][]*indexedACL
 }
 
 // seed is the seed of the hash that chooses the shard. It only has to stay the same while the process runs.
@@ -46,9 +46,9 @@ func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 	if bindings == nil {
 		return s
 	}
-	ed := new(edit)
+	ed := new(editID)
 	for b := range bindings {
-		s.change(ed, b, false)
+		s.addOrRemove(ed, b, false)
 	}
 	return s
 }
@@ -56,16 +56,16 @@ func NewSnapshot(bindings iter.Seq[Binding]) *Snapshot {
 // Apply returns a copy of s with two changes: it first deletes the ACLs listed in removed, and then inserts those listed in
 // added.
 func (s *Snapshot) Apply(added, removed []Binding) *Snapshot {
-	next, ed := *s, new(edit)
+	next, ed := *s, new(editID)
 	if len(removed) > 64 && len(removed) > s.count/8 {
 		next = *s.without(removed)
 		removed = nil
 	}
 	for _, b := range removed {
-		next.change(ed, b, true)
+		next.addOrRemove(ed, b, true)
 	}
 	for _, b := range added {
-		next.change(ed, b, false)
+		next.addOrRemove(ed, b, false)
 	}
 	return &next
 }
@@ -77,10 +77,10 @@ func (s *Snapshot) without(removed []Binding) *Snapshot {
 	for _, b := range removed {
 		gone[b] = true
 	}
-	next, ed := &Snapshot{}, new(edit)
+	next, ed := &Snapshot{}, new(editID)
 	for r := range s.rules() {
 		if !gone[r.Binding] {
-			next.change(ed, r.Binding, false)
+			next.addOrRemove(ed, r.Binding, false)
 		}
 	}
 	return next
@@ -89,14 +89,14 @@ func (s *Snapshot) without(removed []Binding) *Snapshot {
 // Len is the number of ACLs.
 func (s *Snapshot) Len() int { return s.count }
 
-// change adds or removes one ACL. No other goroutine may see s yet.
-func (s *Snapshot) change(ed *edit, b Binding, remove bool) {
+// addOrRemove adds or removes one ACL. No other goroutine may see s yet.
+func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 	if b.ResourceType <= AnyResource || b.ResourceType >= resourceTypeCount || b.PatternType != Literal && b.PatternType != Prefixed {
 		return
 	}
 	t := &s.types[b.ResourceType]
 	who, _ := parsePrincipal(b.Principal)
-	r := &rule{Binding: b}
+	r := &indexedACL{Binding: b}
 	r.host, _ = parseHost(b.Host)
 	if t.entries(&b).get(who).has(r) != remove {
 		return // nothing to do: already added, or already removed
@@ -112,7 +112,7 @@ func (s *Snapshot) change(ed *edit, b Binding, remove bool) {
 		return
 	}
 	if t.root == nil {
-		t.root = &node{edit: ed}
+		t.root = &radixNode{edit: ed}
 	}
 	t.root = t.root.with(ed, b.ResourceName, r, remove)
 }
@@ -124,7 +124,7 @@ func (t *typeIndex) shard(n int) *shard {
 	return t.byPrincipal[n]
 }
 
-func (h *shard) rulesOf(who auth.Principal) []*rule {
+func (h *shard) rulesOf(who auth.Principal) []*indexedACL {
 	if h == nil {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (h *shard) rulesOf(who auth.Principal) []*rule {
 }
 
 // entries returns the ACLs of b's pattern, nil if there is none.
-func (t *typeIndex) entries(b *Binding) *entries {
+func (t *typeIndex) entries(b *Binding) *patternACLs {
 	if b.PatternType == Literal && b.ResourceName == Wildcard {
 		return t.wildcard
 	}
@@ -155,11 +155,11 @@ func (t *typeIndex) entries(b *Binding) *entries {
 	}
 }
 
-func (t *typeIndex) putShard(ed *edit, who auth.Principal, r *rule, remove bool) {
+func (t *typeIndex) putShard(ed *editID, who auth.Principal, r *indexedACL, remove bool) {
 	n := shardOf(who)
 	h := t.shard(n)
 	if h == nil || h.edit != ed {
-		copied := &shard{edit: ed, rules: map[auth.Principal][]*rule{}}
+		copied := &shard{edit: ed, rules: map[auth.Principal][]*indexedACL{}}
 		if h != nil {
 			for p, rules := range h.rules {
 				copied.rules[p] = slices.Clip(rules)
@@ -178,7 +178,7 @@ func (t *typeIndex) putShard(ed *edit, who auth.Principal, r *rule, remove bool)
 		h.rules[who] = append(rules, r)
 		return
 	}
-	rules = slices.DeleteFunc(slices.Clone(rules), func(have *rule) bool { return have.Binding == r.Binding })
+	rules = slices.DeleteFunc(slices.Clone(rules), func(have *indexedACL) bool { return have.Binding == r.Binding })
 	if len(rules) == 0 {
 		delete(h.rules, who)
 	} else {
@@ -197,8 +197,8 @@ func (s *Snapshot) Bindings() iter.Seq[*Binding] {
 	}
 }
 
-func (s *Snapshot) rules() iter.Seq[*rule] {
-	return func(yield func(*rule) bool) {
+func (s *Snapshot) rules() iter.Seq[*indexedACL] {
+	return func(yield func(*indexedACL) bool) {
 		for i := range s.types {
 			if s.types[i].byPrincipal == nil {
 				continue
@@ -236,7 +236,7 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 	if resource.Type <= AnyResource || resource.Type >= resourceTypeCount {
 		return nil
 	}
-	var rules []*rule
+	var rules []*indexedACL
 	t := &s.types[resource.Type]
 	rules = t.wildcard.all(rules)
 	for w := t.walk(resource.Name); w.next(); {
@@ -262,8 +262,8 @@ func (s *Snapshot) Unused() []*Binding {
 	return unused
 }
 
-// question holds the inputs of an authorization check: the principal, its address and the operation.
-type question struct {
+// accessQuery holds the inputs of an authorization check: the principal, its address and the operation.
+type accessQuery struct {
 	who     auth.Principal
 	host    netip.Addr
 	network netip.Addr // host without its IPv6 zone; netip.Prefix.Contains is false for an address with a zone
@@ -273,20 +273,20 @@ type question struct {
 
 var everybody = auth.Principal{Type: "User", Name: "*"}
 
-// walk finds the patterns that cover a name, except the literal *. It goes down the tree along
+// prefixWalk finds the patterns that cover a name, except the literal *. It goes down the tree along
 // the name. Each node on the way is a prefix of the name, so its prefixed ACLs cover the name. Literal ACLs apply only at
 // the node where the name ends.
-type walk struct {
-	at    *node
+type prefixWalk struct {
+	at    *radixNode
 	rest  string
 	last  bool // true once the prefixed entries of the current node have been visited
-	found *entries
+	found *patternACLs
 }
 
-func (t *typeIndex) walk(name string) walk { return walk{at: t.root, rest: name} }
+func (t *typeIndex) walk(name string) prefixWalk { return prefixWalk{at: t.root, rest: name} }
 
 // next sets found to the entries of the next pattern. It returns false if there is none.
-func (w *walk) next() bool {
+func (w *prefixWalk) next() bool {
 	for w.at != nil {
 		n := w.at
 		if !w.last {
@@ -330,17 +330,17 @@ func indexByte(s string, c byte) int {
 
 // decide checks all patterns that cover the resource. A matching DENY in any of them decides at
 // once. Without one, a matching ALLOW in any of them allows the operation.
-func (s *Snapshot) decide(q *question, resource Resource) Decision {
+func (s *Snapshot) decide(q *accessQuery, resource Resource) Decision {
 	if resource.Type <= AnyResource || resource.Type >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}
 	}
 	t := &s.types[resource.Type]
-	v := verdict{bit: 1 << q.op}
-	if t.wildcard != nil && v.consider(t.wildcard, q) {
+	v := matchState{bit: 1 << q.op}
+	if t.wildcard != nil && v.checkPattern(t.wildcard, q) {
 		return v.denied(q.op)
 	}
 	for w := t.walk(resource.Name); w.next(); {
-		if v.consider(w.found, q) {
+		if v.checkPattern(w.found, q) {
 			return v.denied(q.op)
 		}
 	}
@@ -350,19 +350,19 @@ func (s *Snapshot) decide(q *question, resource Resource) Decision {
 	return v.allow.decision(Allow, q.op)
 }
 
-// verdict is what decide has found so far in the patterns that cover a resource.
-type verdict struct {
+// matchState is what decide has found so far in the patterns that cover a resource.
+type matchState struct {
 	bit     uint32
 	covered bool
-	allow   *cell
-	deny    *cell
+	allow   *hostACLs
+	deny    *hostACLs
 }
 
-func (v *verdict) denied(op Operation) Decision { return v.deny.decision(Deny, op) }
+func (v *matchState) denied(op Operation) Decision { return v.deny.decision(Deny, op) }
 
-func (c *cell) decision(p Permission, op Operation) Decision {
+func (c *hostACLs) decision(p Permission, op Operation) Decision {
 	d := Decision{Allowed: p == Allow, Reason: MatchingACL, Covered: true}
-	if r := c.deciding(p, op); r != nil {
+	if r := c.firstMatch(p, op); r != nil {
 		if !r.used.Load() {
 			r.used.Store(true)
 		}
@@ -371,43 +371,43 @@ func (c *cell) decision(p Permission, op Operation) Decision {
 	return d
 }
 
-// consider checks the ACLs of one pattern that covers the resource: those for the principal, for
+// checkPattern checks the ACLs of one pattern that covers the resource: those for the principal, for
 // User:* and for the principal's groups. It returns true if one of them denies the operation.
-func (v *verdict) consider(e *entries, q *question) bool {
+func (v *matchState) checkPattern(e *patternACLs, q *accessQuery) bool {
 	v.covered = true
-	if v.principal(e, q.who, q) || v.principal(e, everybody, q) {
+	if v.checkPrincipal(e, q.who, q) || v.checkPrincipal(e, everybody, q) {
 		return true
 	}
 	for _, group := range q.groups {
-		if v.principal(e, group, q) {
+		if v.checkPrincipal(e, group, q) {
 			return true
 		}
 	}
 	return false
 }
 
-func (v *verdict) principal(e *entries, who auth.Principal, q *question) bool {
+func (v *matchState) checkPrincipal(e *patternACLs, who auth.Principal, q *accessQuery) bool {
 	g := e.get(who)
 	if g == nil {
 		return false
 	}
-	if v.cell(&g.any) {
+	if v.checkHost(&g.any) {
 		return true
 	}
 	if g.hosts != nil {
-		if c := g.hosts[q.host]; c != nil && v.cell(c) {
+		if c := g.hosts[q.host]; c != nil && v.checkHost(c) {
 			return true
 		}
 	}
 	for i := range g.networks {
-		if n := &g.networks[i]; n.prefix.Contains(q.network) && v.cell(&n.cell) {
+		if n := &g.networks[i]; n.prefix.Contains(q.network) && v.checkHost(&n.hostACLs) {
 			return true
 		}
 	}
 	return false
 }
 
-func (v *verdict) cell(c *cell) bool {
+func (v *matchState) checkHost(c *hostACLs) bool {
 	if c.deny&v.bit != 0 {
 		v.deny = c
 		return true
@@ -420,61 +420,61 @@ func (v *verdict) cell(c *cell) bool {
 
 // decideAny decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
 // whose pattern no DENY covers completely. Implied operations are ignored.
-func (s *Snapshot) decideAny(q *question, t ResourceType) Decision {
+func (s *Snapshot) decideAny(q *accessQuery, t ResourceType) Decision {
 	if t <= AnyResource || t >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}
 	}
 	x := &s.types[t]
-	v := verdict{bit: 1 << q.op}
-	if x.wildcard != nil && v.consider(x.wildcard, q) {
+	v := matchState{bit: 1 << q.op}
+	if x.wildcard != nil && v.checkPattern(x.wildcard, q) {
 		return v.denied(q.op)
 	}
-	if r := x.allowed(q, q.who); r != nil {
+	if r := x.findUndeniedAllow(q, q.who); r != nil {
 		return r.decides()
 	}
-	if r := x.allowed(q, everybody); r != nil {
+	if r := x.findUndeniedAllow(q, everybody); r != nil {
 		return r.decides()
 	}
 	for _, group := range q.groups {
-		if r := x.allowed(q, group); r != nil {
+		if r := x.findUndeniedAllow(q, group); r != nil {
 			return r.decides()
 		}
 	}
 	return Decision{Covered: true}
 }
 
-func (r *rule) decides() Decision {
+func (r *indexedACL) decides() Decision {
 	if !r.used.Load() {
 		r.used.Store(true)
 	}
 	return Decision{Allowed: true, Reason: MatchingACL, Binding: &r.Binding, Covered: true}
 }
 
-// allowed returns an ALLOW ACL that grants the operation to the principal on at least one name that no DENY covers, or nil.
-func (x *typeIndex) allowed(q *question, who auth.Principal) *rule {
+// findUndeniedAllow returns an ALLOW ACL that grants the operation to the principal on at least one name that no DENY covers, or nil.
+func (x *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *indexedACL {
 	for _, r := range x.shard(shardOf(who)).rulesOf(who) {
-		if r.Permission != Allow || r.Operation.exact()&(1<<q.op) == 0 {
+		if r.Permission != Allow || r.Operation.namedOperations()&(1<<q.op) == 0 {
 			continue
 		}
 		if !r.host.matches(q.host) {
 			continue
 		}
-		if r.PatternType == Literal && r.ResourceName == Wildcard || !x.dominated(q, &r.Binding) {
+		if r.PatternType == Literal && r.ResourceName == Wildcard || !x.isCoveredByDeny(q, &r.Binding) {
 			return r
 		}
 	}
 	return nil
 }
 
-// dominated reports whether a DENY covers every name that b's pattern covers. The caller has
+// isCoveredByDeny reports whether a DENY covers every name that b's pattern covers. The caller has
 // already checked the ACLs for the literal *.
-func (x *typeIndex) dominated(q *question, b *Binding) bool {
-	v := verdict{bit: 1 << q.op}
+func (x *typeIndex) isCoveredByDeny(q *accessQuery, b *Binding) bool {
+	v := matchState{bit: 1 << q.op}
 	for w := x.walk(b.ResourceName); w.next(); {
 		if literal := w.at == nil; literal && b.PatternType == Prefixed {
 			continue
 		}
-		if v.consider(w.found, q) {
+		if v.checkPattern(w.found, q) {
 			return true
 		}
 	}

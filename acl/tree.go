@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// node is a node of a radix tree of resource names. The labels from the root to a node, joined,
+// radixNode is a node of a radix tree of resource names. The labels from the root to a node, joined,
 // are its path. A walk along a resource's name passes all nodes whose path is a prefix of the
 // name. Nodes are immutable once the edit that made them is over: a later change copies the nodes
 // from the root to the changed one, and shares the rest.
-type node struct {
-	edit     *edit
-	label    string   // the part of the path after the parent's path. Invariant: empty for the root only
-	index    string   // Invariant: index[i] is the first byte of children[i].label, and no byte comes twice
-	children []*node  // not sorted
-	literal  *entries // ACLs for the name that is exactly the path
-	prefixed *entries // ACLs for names that begin with the path
+type radixNode struct {
+	edit     *editID
+	label    string       // the part of the path after the parent's path. Invariant: empty for the root only
+	index    string       // Invariant: index[i] is the first byte of children[i].label, and no byte comes twice
+	children []*radixNode // not sorted
+	literal  *patternACLs // ACLs for the name that is exactly the path
+	prefixed *patternACLs // ACLs for names that begin with the path
 }
 
 // with returns n with r added or removed. name is the part of the ACL's name that follows the path
 // of n. It returns nil if nothing is left of n.
-func (n *node) with(ed *edit, name string, r *rule, remove bool) *node {
+func (n *radixNode) with(ed *editID, name string, r *indexedACL, remove bool) *radixNode {
 	if n.edit != ed {
 		copied := *n
 		copied.edit, copied.children = ed, slices.Clone(n.children)
@@ -32,14 +32,14 @@ func (n *node) with(ed *edit, name string, r *rule, remove bool) *node {
 		} else {
 			n.literal = n.literal.with(ed, r, remove)
 		}
-		return n.tidy(ed)
+		return n.prune(ed)
 	}
 	at := strings.IndexByte(n.index, name[0])
 	if at < 0 {
 		if remove {
 			return n
 		}
-		leaf := &node{edit: ed, label: name}
+		leaf := &radixNode{edit: ed, label: name}
 		n.index += name[:1]
 		n.children = append(n.children, leaf.with(ed, "", r, false))
 		return n
@@ -52,7 +52,7 @@ func (n *node) with(ed *edit, name string, r *rule, remove bool) *node {
 		}
 		lower := *child
 		lower.edit, lower.label, lower.children = ed, child.label[common:], slices.Clone(child.children)
-		child = &node{edit: ed, label: child.label[:common], index: lower.label[:1], children: []*node{&lower}}
+		child = &radixNode{edit: ed, label: child.label[:common], index: lower.label[:1], children: []*radixNode{&lower}}
 	}
 	child = child.with(ed, name[common:], r, remove)
 	if child != nil {
@@ -61,12 +61,12 @@ func (n *node) with(ed *edit, name string, r *rule, remove bool) *node {
 	}
 	n.index = n.index[:at] + n.index[at+1:]
 	n.children = slices.Delete(n.children, at, at+1)
-	return n.tidy(ed)
+	return n.prune(ed)
 }
 
-// tidy removes n if it has no ACLs and at most one child. It then returns nil, or the child with both labels joined. The
+// prune removes n if it has no ACLs and at most one child. It then returns nil, or the child with both labels joined. The
 // root is never removed.
-func (n *node) tidy(ed *edit) *node {
+func (n *radixNode) prune(ed *editID) *radixNode {
 	if n.label == "" || n.literal != nil || n.prefixed != nil || len(n.children) > 1 {
 		return n
 	}

@@ -117,9 +117,9 @@ func (g *Gate) Identity() *Identity { return g.identity }
 // re-authenticating.
 func (g *Gate) Open() bool { return g.state == gateOpen }
 
-// Serves reports whether the next frame may be a request other than those for authentication:
+// AllowsRequests reports whether the next frame may be a request other than those for authentication:
 // the gate is open, or serves anonymous clients. While it returns false, the authentication timeouts apply.
-func (g *Gate) Serves() bool {
+func (g *Gate) AllowsRequests() bool {
 	switch g.state {
 	case gateOpen:
 		return true
@@ -132,9 +132,9 @@ func (g *Gate) Serves() bool {
 // ExpiresAt returns when the session expires, or false if it never does.
 func (g *Gate) ExpiresAt() (time.Time, bool) { return g.expiresAt, g.expires }
 
-// Delayed tells the gate for how long the broker itself has delayed reading the next frame. If
+// AddDelay tells the gate for how long the broker itself has delayed reading the next frame. If
 // the session expired in that time, the frame is still served.
-func (g *Gate) Delayed(d time.Duration) { g.delayed = d }
+func (g *Gate) AddDelay(d time.Duration) { g.delayed = d }
 
 // MaxFrameBytes returns the size limit of the next frame. The caller must not read a larger
 // frame, but call BadFrameSize. 0 means that only socket.request.max.bytes limits it.
@@ -149,7 +149,7 @@ func (g *Gate) MaxFrameBytes() int {
 			return g.options.maxReceive(rawTokenMaxBytes)
 		}
 	}
-	if g.Serves() {
+	if g.AllowsRequests() {
 		return 0
 	}
 	return g.options.maxReceive(handshakeMaxBytes)
@@ -161,20 +161,20 @@ func (g *Gate) BadFrameSize(size int) Verdict {
 	return g.close(CloseDelayed, fmt.Errorf("invalid frame size of %d bytes before authentication", size))
 }
 
-// Frame decides what the caller has to do with the next frame, which comes without the four
+// HandleFrame decides what the caller has to do with the next frame, which comes without the four
 // bytes of its size. Neither the Gate nor the Verdict keeps the frame.
-func (g *Gate) Frame(frame []byte) Verdict {
+func (g *Gate) HandleFrame(frame []byte) Verdict {
 	switch g.state {
 	case gateOpen:
 		return g.request(frame)
 	case expectToken:
-		return g.token(frame)
+		return g.handleToken(frame)
 	case expectWrongToken:
 		return g.close(CloseDelayed, errors.New("re-authentication with another mechanism"))
 	case gateClosed:
 		return Verdict{Do: CloseNow, Err: errors.New("frame received after the connection was closed")}
 	}
-	return g.first(frame)
+	return g.handleFirstFrame(frame)
 }
 
 // request handles a frame on an open gate. Every request goes through it, so it allocates
@@ -188,7 +188,7 @@ func (g *Gate) request(frame []byte) Verdict {
 			return g.close(CloseNow, err)
 		}
 		g.reauthStarted = g.options.Now()
-		return g.handshake(h, frame)
+		return g.handleHandshake(h, frame)
 	}
 	if g.expires && !g.options.Now().Add(-delayed).Before(g.expiresAt) {
 		v := g.close(CloseNow, errors.New("the session has expired"))
@@ -207,8 +207,8 @@ func (g *Gate) mayReauthenticate() bool {
 	return g.reauthStarted.IsZero() || g.options.Now().Sub(g.reauthStarted) >= minReauthInterval
 }
 
-// first handles a frame that comes before a mechanism is chosen.
-func (g *Gate) first(frame []byte) Verdict {
+// handleFirstFrame handles a frame that comes before a mechanism is chosen.
+func (g *Gate) handleFirstFrame(frame []byte) Verdict {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
 		if g.state != expectAnything {
@@ -221,7 +221,7 @@ func (g *Gate) first(frame []byte) Verdict {
 	}
 	switch {
 	case h.Key == protocol.KeySASLHandshake:
-		return g.handshake(h, frame)
+		return g.handleHandshake(h, frame)
 	case g.options.Anonymous:
 		return Verdict{Do: Serve}
 	case h.Key == protocol.KeyAPIVersions:
@@ -238,11 +238,11 @@ func (g *Gate) rawGSSAPI(frame []byte, err error) Verdict {
 	if m == nil {
 		return g.close(CloseDelayed, fmt.Errorf("the first frame is not a Kafka request and GSSAPI is not enabled: %w", err))
 	}
-	g.begin(m, false)
-	return g.token(frame)
+	g.beginExchange(m, false)
+	return g.handleToken(frame)
 }
 
-func (g *Gate) begin(m Mechanism, framed bool) {
+func (g *Gate) beginExchange(m Mechanism, framed bool) {
 	g.mechanism, g.exchange = m, m.Start(g.peer)
 	g.framed, g.rounds = framed, 0
 	g.state = expectToken
@@ -267,8 +267,8 @@ func (g *Gate) apiVersions(h protocol.RequestHeader, frame []byte) Verdict {
 	return Verdict{Do: ServeAPIVersions}
 }
 
-// handshake begins an exchange, the first or that of a re-authentication.
-func (g *Gate) handshake(h protocol.RequestHeader, frame []byte) Verdict {
+// handleHandshake begins an exchange, the first or that of a re-authentication.
+func (g *Gate) handleHandshake(h protocol.RequestHeader, frame []byte) Verdict {
 	var req protocol.SASLHandshakeRequest
 	if err := req.Decode(h.Version, frame[h.BodyPos:]); err != nil {
 		return g.close(CloseNow, err)
@@ -288,7 +288,7 @@ func (g *Gate) handshake(h protocol.RequestHeader, frame []byte) Verdict {
 	if g.identity != nil && m.Name() != g.identity.Mechanism && g.options.ChangePrincipal == nil {
 		g.state = expectWrongToken
 	} else {
-		g.begin(m, h.Version >= 1)
+		g.beginExchange(m, h.Version >= 1)
 	}
 	return Verdict{Do: Reply, Answer: resp.AppendFrame(nil, h.Version, h.CorrelationID)}
 }
@@ -301,14 +301,14 @@ func (g *Gate) mechanismNames() []string {
 	return names
 }
 
-// token handles a frame of an exchange: a bare token, or one in a SaslAuthenticate request.
-func (g *Gate) token(frame []byte) Verdict {
+// handleToken handles a frame of an exchange: a bare token, or one in a SaslAuthenticate request.
+func (g *Gate) handleToken(frame []byte) Verdict {
 	if !g.framed {
 		step, err := g.step(frame)
 		if err != nil {
 			return g.close(CloseDelayed, err) // bare tokens have no place for an error code
 		}
-		v := g.stepped(step)
+		v := g.onStepSucceeded(step)
 		if step.Token != nil {
 			v.Answer = appendSized(step.Token)
 		}
@@ -327,9 +327,9 @@ func (g *Gate) token(frame []byte) Verdict {
 	}
 	step, err := g.step(req.AuthBytes)
 	if err != nil {
-		return g.failed(h, err)
+		return g.onStepFailed(h, err)
 	}
-	v := g.stepped(step)
+	v := g.onStepSucceeded(step)
 	resp := protocol.SASLAuthenticateResponse{AuthBytes: step.Token}
 	if step.Done != nil {
 		resp.SessionLifetimeMs = g.lifetime.Milliseconds()
@@ -364,8 +364,8 @@ func (g *Gate) step(token []byte) (Step, error) {
 	return step, nil
 }
 
-// stepped returns the verdict for a successful step of the exchange, and opens the gate if the step completed it.
-func (g *Gate) stepped(step Step) Verdict {
+// onStepSucceeded returns the verdict for a successful step of the exchange, and opens the gate if the step completed it.
+func (g *Gate) onStepSucceeded(step Step) Verdict {
 	if step.Done == nil {
 		return Verdict{Do: Reply, Refused: step.Refused, Mechanism: g.mechanism.Name()}
 	}
@@ -392,8 +392,8 @@ func (g *Gate) setLifetime(now time.Time) {
 	g.expiresAt = now.Add(g.lifetime)
 }
 
-// failed answers a SaslAuthenticate whose token was refused.
-func (g *Gate) failed(h protocol.RequestHeader, err error) Verdict {
+// onStepFailed answers a SaslAuthenticate whose token was refused.
+func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 	var failure *Failure
 	if !errors.As(err, &failure) {
 		failure = &Failure{Reason: err}

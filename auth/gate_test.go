@@ -24,7 +24,7 @@ func testOptions(c *clock) *GateOptions {
 func script(g *Gate, frames ...[]byte) (actions string, last Verdict) {
 	var b strings.Builder
 	for _, f := range frames {
-		last = g.Frame(f)
+		last = g.HandleFrame(f)
 		b.WriteString([]string{"X", "x", "r", "v", "S"}[last.Do])
 	}
 	return b.String(), last
@@ -77,7 +77,7 @@ func TestWhatPassesBeforeAuthentication(t *testing.T) {
 func TestAFirstFrameThatIsNoRequestNeedsGSSAPI(t *testing.T) {
 	o := testOptions(newClock())
 	o.Mechanisms = o.Mechanisms[:1]
-	if v := NewGate(o, Peer{}).Frame([]byte("\x60token")); v.Do != CloseDelayed || v.Answer != nil {
+	if v := NewGate(o, Peer{}).HandleFrame([]byte("\x60token")); v.Do != CloseDelayed || v.Answer != nil {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -85,21 +85,21 @@ func TestAFirstFrameThatIsNoRequestNeedsGSSAPI(t *testing.T) {
 func TestAnswersOfTheGate(t *testing.T) {
 	o := testOptions(newClock())
 	g := NewGate(o, Peer{})
-	v := g.Frame(handshakeFrame(1, "NTLM"))
+	v := g.HandleFrame(handshakeFrame(1, "NTLM"))
 	if code := handshakeCode(t, v.Answer); code != protocol.ErrUnsupportedSASLMechanism || !strings.Contains(string(v.Answer), "PLAIN") {
 		t.Fatalf("%v %q", code, v.Answer)
 	}
 
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "PLAIN"))
-	a := parseAuthenticate(t, g.Frame(tokenFrame(1, "\x00alice\x00wrong")).Answer)
+	a := parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "\x00alice\x00wrong")).Answer)
 	if a.code != protocol.ErrSASLAuthenticationFailed || a.message != "Authentication failed: Invalid username or password" {
 		t.Fatalf("%+v", a)
 	}
 
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "GSSAPI"))
-	a = parseAuthenticate(t, g.Frame(tokenFrame(1, "x")).Answer)
+	a = parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "x")).Answer)
 	if a.message != "Authentication failed during authentication due to invalid credentials with SASL mechanism GSSAPI" {
 		t.Fatalf("%+v", a)
 	}
@@ -107,23 +107,23 @@ func TestAnswersOfTheGate(t *testing.T) {
 	// PLAIN over bare frames ends with an empty one, GSSAPI with none.
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(0, "PLAIN"))
-	if v := g.Frame([]byte(aliceToken)); string(v.Answer) != "\x00\x00\x00\x00" || v.Authenticated == nil {
+	if v := g.HandleFrame([]byte(aliceToken)); string(v.Answer) != "\x00\x00\x00\x00" || v.Authenticated == nil {
 		t.Fatalf("%+v", v)
 	}
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(0, "GSSAPI"), []byte("1"), []byte("2"))
-	if v := g.Frame([]byte("alice")); v.Answer != nil || v.Authenticated == nil || v.Do != Reply {
+	if v := g.HandleFrame([]byte("alice")); v.Answer != nil || v.Authenticated == nil || v.Do != Reply {
 		t.Fatalf("%+v", v)
 	}
 
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "PLAIN"))
-	if v := g.Frame(metadataFrame()); v.Code != protocol.ErrIllegalSASLState || v.Header.Key != protocol.KeyMetadata {
+	if v := g.HandleFrame(metadataFrame()); v.Code != protocol.ErrIllegalSASLState || v.Header.Key != protocol.KeyMetadata {
 		t.Fatalf("%+v", v)
 	}
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "PLAIN"))
-	if v := g.Frame(versionsFrame(0)); handshakeCode(t, v.Answer) != protocol.ErrIllegalSASLState {
+	if v := g.HandleFrame(versionsFrame(0)); handshakeCode(t, v.Answer) != protocol.ErrIllegalSASLState {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -133,7 +133,7 @@ func TestFrameSizes(t *testing.T) {
 	g := NewGate(o, Peer{})
 	sizes := []int{g.MaxFrameBytes()}
 	for _, f := range [][]byte{versionsFrame(0), handshakeFrame(1, "PLAIN"), tokenFrame(1, aliceToken)} {
-		g.Frame(f)
+		g.HandleFrame(f)
 		sizes = append(sizes, g.MaxFrameBytes())
 	}
 	want := []int{64 << 10, 4 << 10, 6 << 10, 0}
@@ -147,7 +147,7 @@ func TestFrameSizes(t *testing.T) {
 		t.Fatalf("limit %d", got)
 	}
 	g = NewGate(o, Peer{})
-	if v := g.BadFrameSize(-1); v.Do != CloseDelayed || v.Answer != nil || g.Frame(handshakeFrame(1, "PLAIN")).Do != CloseNow {
+	if v := g.BadFrameSize(-1); v.Do != CloseDelayed || v.Answer != nil || g.HandleFrame(handshakeFrame(1, "PLAIN")).Do != CloseNow {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -156,9 +156,9 @@ func TestExchangesThatNeverEndAreEnded(t *testing.T) {
 	o := testOptions(newClock())
 	o.Mechanisms = []Mechanism{endless{}}
 	g := NewGate(o, Peer{})
-	g.Frame(handshakeFrame(0, "ENDLESS"))
+	g.HandleFrame(handshakeFrame(0, "ENDLESS"))
 	for n := range 100 {
-		if v := g.Frame([]byte("a")); v.Do != Reply {
+		if v := g.HandleFrame([]byte("a")); v.Do != Reply {
 			if n != maxRounds || v.Do != CloseDelayed {
 				t.Fatalf("round %d: %+v", n, v)
 			}
@@ -192,11 +192,11 @@ func TestSessionDoesNotExpireWhileBrokerWaits(t *testing.T) {
 	o.MaxReauth = func(string) time.Duration { return time.Minute }
 	g, _ := opened(t, o, 1)
 	c.advance(time.Minute + 9*time.Second)
-	g.Delayed(10 * time.Second)
-	if v := g.Frame(metadataFrame()); v.Do != Serve {
+	g.AddDelay(10 * time.Second)
+	if v := g.HandleFrame(metadataFrame()); v.Do != Serve {
 		t.Fatalf("%+v", v)
 	}
-	if v := g.Frame(metadataFrame()); v.Do != CloseNow || !v.Expired {
+	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow || !v.Expired {
 		t.Fatalf("the next frame: %+v", v)
 	}
 }
@@ -208,13 +208,13 @@ func TestDelayEndsWithItsRequest(t *testing.T) {
 	o.MaxReauth = func(string) time.Duration { return time.Minute }
 	g, _ := opened(t, o, 1)
 	g.expires = false // as before connections.max.reauth.ms was set
-	g.Delayed(10 * time.Second)
-	if v := g.Frame(metadataFrame()); v.Do != Serve {
+	g.AddDelay(10 * time.Second)
+	if v := g.HandleFrame(metadataFrame()); v.Do != Serve {
 		t.Fatalf("%+v", v)
 	}
 	g.expires = true // by a re-authentication
 	c.advance(time.Minute + 5*time.Second)
-	if v := g.Frame(metadataFrame()); v.Do != CloseNow || !v.Expired {
+	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow || !v.Expired {
 		t.Fatalf("a request after the end of the session: %+v", v)
 	}
 }
@@ -228,14 +228,14 @@ func TestSessionsExpire(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	c.advance(time.Minute - 1)
-	if v := g.Frame(metadataFrame()); v.Do != Serve {
+	if v := g.HandleFrame(metadataFrame()); v.Do != Serve {
 		t.Fatalf("%+v", v)
 	}
 	c.advance(1)
-	if v := g.Frame(metadataFrame()); v.Do != CloseNow || !v.Expired {
+	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow || !v.Expired {
 		t.Fatalf("%+v", v)
 	}
-	if v := g.Frame(metadataFrame()); v.Do != CloseNow {
+	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow {
 		t.Fatalf("%+v", v)
 	}
 
@@ -329,7 +329,7 @@ func TestReauthenticationExtendsTheSession(t *testing.T) {
 	if a := parseAuthenticate(t, v.Answer); a.message != "Cannot change principals during re-authentication from User.alice: User.bob" {
 		t.Fatalf("%+v", a)
 	}
-	if v := g.Frame(metadataFrame()); v.Do != CloseNow {
+	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -389,7 +389,7 @@ func TestServingARequestAllocatesNothing(t *testing.T) {
 	o.MaxReauth = func(string) time.Duration { return time.Minute }
 	g, _ := opened(t, o, 1)
 	frame := metadataFrame()
-	if n := testing.AllocsPerRun(100, func() { g.Frame(frame) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { g.HandleFrame(frame) }); n != 0 {
 		t.Fatalf("%v allocations", n)
 	}
 }
@@ -505,7 +505,7 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 			}
 			c.advance(time.Duration(rng.IntN(20)) * time.Second)
 			before, expired := g.Identity(), g.expires && !c.at.Before(g.expiresAt)
-			v := g.Frame(f)
+			v := g.HandleFrame(f)
 			checkGate(t, g, v, &vouched, &closed)
 			if v.Do == Serve && (before == nil || expired) {
 				t.Fatalf("seed %d: served although nobody was there or the session was over", seed)
@@ -539,7 +539,7 @@ func FuzzGate(f *testing.F) {
 		vouched, closed := false, false
 		for len(stream) >= 2 {
 			size := min(int(stream[0])<<8|int(stream[1]), len(stream)-2)
-			v := g.Frame(stream[2 : 2+size])
+			v := g.HandleFrame(stream[2 : 2+size])
 			stream = stream[2+size:]
 			checkGate(t, g, v, &vouched, &closed)
 		}

@@ -142,7 +142,7 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 			return fail("it does not end with 0x01 0x01")
 		}
 		key, value, ok := strings.Cut(pair, "=")
-		if !ok || !letters(key) || !bearerValue(value) {
+		if !ok || !isLetters(key) || !bearerValue(value) {
 			return fail("a key or value is malformed")
 		}
 		if key == "auth" {

@@ -28,7 +28,7 @@ type PlainUsers struct {
 
 	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
 	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
-	hashing *Turns                     // limits concurrent hash computations
+	hashing *FairSemaphore             // limits concurrent hash computations
 }
 
 // NewPlainUsers reads the options of a PlainLoginModule: each user_<name> is the password of a user. Other options, such as

@@ -32,7 +32,9 @@ var errTooManyHashes = errors.New("too many logins from this address are waiting
 
 // NewHashing returns a limiter for several user tables to share, so that together they use at most a quarter of the
 // processors to hash the passwords of unauthenticated clients.
-func NewHashing() *Turns { return NewTurns(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting) }
+func NewHashing() *FairSemaphore {
+	return NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting)
+}
 
 // hashedPassword is a password that is stored only as a hash:
 //
@@ -66,7 +68,7 @@ func HashPlainPassword(password string, iterations int) (string, error) {
 
 // ParsePlainUsers is like NewPlainUsers, but for tables that may hold hashed passwords. Its errors never contain any part of
 // a password. The argument hashing comes from [NewHashing].
-func ParsePlainUsers(options map[string]string, hashing *Turns) (*PlainUsers, error) {
+func ParsePlainUsers(options map[string]string, hashing *FairSemaphore) (*PlainUsers, error) {
 	u := NewPlainUsers(options)
 	u.hashing = hashing
 	for user := range u.digests {
@@ -115,19 +117,19 @@ func parseHashedPassword(newHash func() hash.Hash, text string) (*hashedPassword
 // verifyHashed reports whether the password matches the hash. The argument got is the digest of the password. Hashing is
 // slow, so it runs through Peer.Aside, and only a few hashes are computed at a time.
 func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Size]byte, password []byte) (fits bool, err error) {
-	if h.remembers(&got) {
+	if h.matchesCachedDigest(&got) {
 		return true, nil
 	}
 	peer.doCostly(func() {
-		if !u.hashing.Take(Origin{Listener: peer.Listener, Address: peer.Address}) {
+		if !u.hashing.Acquire(Origin{Listener: peer.Listener, Address: peer.Address}) {
 			err = errTooManyHashes
 			return
 		}
-		defer u.hashing.Give()
+		defer u.hashing.Release()
 		switch {
 		case peer.Gone != nil && peer.Gone():
 			err = net.ErrClosed
-		case h.remembers(&got): // while this login waited, another one verified the same password
+		case h.matchesCachedDigest(&got): // while this login waited, another one verified the same password
 			fits = true
 		default:
 			var sum []byte
@@ -141,8 +143,8 @@ func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Siz
 	return fits, err
 }
 
-// remembers reports whether this is the digest of the last correct password.
-func (h *hashedPassword) remembers(got *[sha256.Size]byte) bool {
+// matchesCachedDigest reports whether this is the digest of the last correct password.
+func (h *hashedPassword) matchesCachedDigest(got *[sha256.Size]byte) bool {
 	last := h.last.Load()
 	return last != nil && subtle.ConstantTimeCompare(got[:], last[:]) == 1
 }

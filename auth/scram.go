@@ -68,8 +68,8 @@ type ScramCredential struct {
 	Iterations int32
 }
 
-// usable reports whether a client can log in with the credential.
-func (c *ScramCredential) usable(h ScramHash) bool {
+// isUsable reports whether a client can log in with the credential.
+func (c *ScramCredential) isUsable(h ScramHash) bool {
 	return len(c.Salt) > 0 && len(c.StoredKey) == h.Size() && len(c.ServerKey) == h.Size() && c.Iterations >= scramMinIterations
 }
 
@@ -152,12 +152,12 @@ type scramExchange struct {
 func (e *scramExchange) Step(token []byte) (Step, error) {
 	if !e.started {
 		e.started = true
-		return e.first(token)
+		return e.handleClientFirst(token)
 	}
-	return e.final(token)
+	return e.handleClientFinal(token)
 }
 
-func (e *scramExchange) first(token []byte) (Step, error) {
+func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	first, err := parseScramFirst(token)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
@@ -204,10 +204,10 @@ func (e *scramExchange) lookUp(first scramFirst) {
 		e.identity.Principal = User(first.user)
 		e.credential, found = o.Credential(first.user)
 	}
-	if found && !e.credential.usable(o.Hash) {
+	if found && !e.credential.isUsable(o.Hash) {
 		found, e.known = false, fmt.Errorf("the credential of %.128q is not usable: %d iterations", first.user, e.credential.Iterations)
 	}
-	pretended := e.scram.pretend(first)
+	pretended := e.scram.fakeCredential(first)
 	if found {
 		e.known = nil
 	} else {
@@ -215,10 +215,10 @@ func (e *scramExchange) lookUp(first scramFirst) {
 	}
 }
 
-// pretend makes a credential for a user that does not exist, so that a client cannot find out
+// fakeCredential makes a credential for a user that does not exist, so that a client cannot find out
 // which users exist. The salt has the format that Apache Kafka's tools use, and is always the same for a name. The keys are
 // random and match no password.
-func (s *Scram) pretend(first scramFirst) ScramCredential {
+func (s *Scram) fakeCredential(first scramFirst) ScramCredential {
 	mac := hmac.New(sha512.New, s.pepper)
 	fmt.Fprintf(mac, "%s\x00%t\x00%s", s.Name(), first.tokenAuth, first.user)
 	sum := mac.Sum(nil)
@@ -249,7 +249,7 @@ func NewScramSalt() []byte {
 	return scramSalt(random)
 }
 
-func (e *scramExchange) final(token []byte) (Step, error) {
+func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 	final, err := parseScramFinal(token)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
@@ -346,12 +346,12 @@ func parseScramFirst(token []byte) (scramFirst, error) {
 	if f.user, ok = unescapeSaslName(name); !ok {
 		return fail("the user name is malformed")
 	}
-	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !printable(f.nonce) {
+	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !isPrintable(f.nonce) {
 		return fail("r= after the user name is missing or invalid")
 	}
 	for _, field := range fields[2:] {
 		name, value, ok := strings.Cut(field, "=")
-		if !ok || !letters(name) || value == "" {
+		if !ok || !isLetters(name) || value == "" {
 			return fail("an extension is malformed")
 		}
 		if name == "tokenauth" {
@@ -396,11 +396,11 @@ func parseScramFinal(token []byte) (scramFinal, error) {
 	if f.channelBinding, err = base64.StdEncoding.Strict().DecodeString(binding); err != nil || strings.ContainsAny(binding, "\r\n") {
 		return fail("the channel binding is not base64")
 	}
-	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !printable(f.nonce) {
+	if f.nonce, ok = strings.CutPrefix(fields[1], "r="); !ok || !isPrintable(f.nonce) {
 		return fail("r= after the channel binding is missing or invalid")
 	}
 	for _, field := range fields[2:] {
-		if name, value, ok := strings.Cut(field, "="); !ok || !letters(name) || value == "" {
+		if name, value, ok := strings.Cut(field, "="); !ok || !isLetters(name) || value == "" {
 			return fail("an extension is malformed")
 		}
 	}
@@ -432,8 +432,8 @@ func unescapeSaslName(s string) (string, bool) {
 	}
 }
 
-// printable reports whether s is not empty and consists of visible ASCII other than commas.
-func printable(s string) bool {
+// isPrintable reports whether s is not empty and consists of visible ASCII other than commas.
+func isPrintable(s string) bool {
 	for i := range len(s) {
 		if s[i] < 0x21 || s[i] > 0x7e || s[i] == ',' {
 			return false
@@ -442,8 +442,8 @@ func printable(s string) bool {
 	return s != ""
 }
 
-// letters reports whether s is not empty and consists of ASCII letters.
-func letters(s string) bool {
+// isLetters reports whether s is not empty and consists of ASCII letters.
+func isLetters(s string) bool {
 	for i := range len(s) {
 		if c := s[i] | 0x20; c < 'a' || c > 'z' {
 			return false

@@ -80,9 +80,9 @@ const (
 	auditMaxWaiting = 8 << 20 // bytes of waiting lines; further lines are dropped
 )
 
-func newAuditTopic(c *request.Context, topic string, p *brokerclient.Peers, ensure func(context.Context, string) error) *auditTopic {
+func newAuditTopic(c *request.Context, topic string, p *brokerclient.Pool, ensure func(context.Context, string) error) *auditTopic {
 	s := &auditTopic{Context: c, topic: topic, ensure: ensure}
-	s.sender = brokerclient.NewSender(p, brokerclient.SenderOptions[auditLine]{Request: s.request, Answer: s.answered,
+	s.sender = brokerclient.NewSender(p, brokerclient.SenderOptions[auditLine]{Request: s.request, Answer: s.onResponse,
 		Together: func(taken []auditLine, next *auditLine) bool {
 			return taken[0].partition == next.partition && !taken[0].isAlone && !next.isAlone
 		}})
@@ -136,7 +136,7 @@ func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
 
 // send delivers the line to the leader of one of the topic's partitions. While no partition has a leader, it retries.
 func (s *auditTopic) send(l auditLine) {
-	if s.Done.Err() != nil {
+	if s.Ctx.Err() != nil {
 		l.done(ErrClosing)
 		return
 	}
@@ -155,7 +155,7 @@ func (s *auditTopic) send(l auditLine) {
 		}
 		err = protocol.ErrLeaderNotAvailable
 	}
-	s.failed(l, err)
+	s.retryOrFail(l, err)
 }
 
 func (s *auditTopic) request(lines []auditLine) kmsg.Request {
@@ -180,7 +180,7 @@ func batchOf(lines ...auditLine) ([]byte, error) {
 	return w.Finish()
 }
 
-func (s *auditTopic) answered(lines []auditLine, response kmsg.Response, err error) {
+func (s *auditTopic) onResponse(lines []auditLine, response kmsg.Response, err error) {
 	if err != nil {
 		err = fmt.Errorf("%w: %w", protocol.ErrNetworkException, err)
 	} else if r := response.(*kmsg.ProduceResponse); len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
@@ -197,32 +197,32 @@ func (s *auditTopic) answered(lines []auditLine, response kmsg.Response, err err
 			l.isAlone = true
 			s.send(l)
 		default:
-			s.failed(l, err)
+			s.retryOrFail(l, err)
 		}
 	}
 }
 
-// failed schedules a retry of the line if the error is retriable and auditPatience has not run out. Otherwise it reports the
+// retryOrFail schedules a retry of the line if the error is retriable and auditPatience has not run out. Otherwise it reports the
 // error to the line's done function.
-func (s *auditTopic) failed(l auditLine, err error) {
-	if time.Since(l.time) > auditPatience || s.Done.Err() != nil || !request.CodeOf(err).Retriable() {
+func (s *auditTopic) retryOrFail(l auditLine, err error) {
+	if time.Since(l.time) > auditPatience || s.Ctx.Err() != nil || !request.CodeOf(err).Retriable() {
 		l.done(err)
 		return
 	}
 	time.AfterFunc(auditRetryPause, func() {
-		if s.Done.Err() == nil && s.creating.CompareAndSwap(false, true) {
-			s.ensure(s.Done, s.topic) // it logs a failure, and the next retry calls it again
+		if s.Ctx.Err() == nil && s.creating.CompareAndSwap(false, true) {
+			s.ensure(s.Ctx, s.topic) // it logs a failure, and the next retry calls it again
 			s.creating.Store(false)
 		}
 		s.send(l)
 	})
 }
 
-// Close does nothing: the topic stays open, and [auditTopic.finish] has already stopped the sender.
+// Close does nothing: the topic stays open, and [auditTopic.flushAndStop] has already stopped the sender.
 func (s *auditTopic) Close() error { return nil }
 
-// finish waits briefly for other brokers to accept the last lines, and then stops the sender.
-func (s *auditTopic) finish() {
+// flushAndStop waits briefly for other brokers to accept the last lines, and then stops the sender.
+func (s *auditTopic) flushAndStop() {
 	for deadline := time.Now().Add(auditPatience / 5); s.waiting.Load() > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)
 	}

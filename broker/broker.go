@@ -79,9 +79,9 @@ type Broker struct {
 	cancel     context.CancelFunc // cancels b.Done, the context of the broker's background work
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
-	peers      *brokerclient.Peers
+	peers      *brokerclient.Pool
 	offsets    *brokerclient.OffsetSearcher
-	lagEnds    leaderEnds
+	lagEnds    endOffsetCache
 	groups     *group.Coordinator
 	listeners  []*listener
 	http       httpListeners
@@ -89,7 +89,7 @@ type Broker struct {
 	node       *lifecycle.Node
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
-	processor  processorMeter
+	processor  cpuMeter
 	drift      *drift.Monitor
 	incidents  *health.Watch
 
@@ -137,7 +137,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.ACLs, _ = opts.Authorizer.(*acl.StandardAuthorizer)
 	b.Refusals.Every, b.Refusals.Most = 10*time.Second, 1024
 	b.recorder = b.newRecorder()
-	b.OnRefusal = b.recorder.Refused
+	b.OnRefusal = b.recorder.RecordRefusal
 	b.table = apiTable()
 	if b.directed, _ = opts.Store.(directedStore); b.directed != nil {
 		b.table = directedTable()
@@ -156,10 +156,10 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		}
 	}
 	b.live.Store(opts.Config)
-	b.Done, b.cancel = context.WithCancel(context.Background())
+	b.Ctx, b.cancel = context.WithCancel(context.Background())
 	limits := opts.Config.Broker().Network
 	b.Sockets = network.New(network.Options{
-		Handler: connections{b.handlers}, Settings: serverSettings(opts.Config), Logger: b.Logger, Repeats: &b.Refusals,
+		Handler: connectionHandler{b.handlers}, Settings: serverSettings(opts.Config), Logger: b.Logger, Repeats: &b.Refusals,
 		IsBetweenNodes:  b.Context.IsBetweenNodes,
 		ReservedFiles:   opts.Logs.MaxOpenSegments() + otherFiles + httpFiles(opts.Config.Broker()),
 		MaxRequestBytes: int(limits.SocketRequestMaxBytes), RequestMemoryBytes: limits.QueuedMaxRequestBytes,
@@ -279,7 +279,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	if seeded != nil {
-		b.Audit.Note(*seeded)
+		b.Audit.RecordAsync(*seeded)
 	}
 	if opts.OnServing != nil {
 		opts.OnServing(b)
@@ -287,8 +287,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.security.Start()
 	b.Sockets.Serve()
 	b.http.serve()
-	b.recorder.Start(b.Done)
-	b.comparing.Go(func() { b.drift.Run(b.Done) })
+	b.recorder.Start(b.Ctx)
+	b.comparing.Go(func() { b.drift.Run(b.Ctx) })
 	b.ready.Store(true)
 	return b, nil
 }
@@ -486,9 +486,9 @@ func (b *Broker) nodeName() string { return fmt.Sprint(b.NodeID) }
 // Ready reports whether the broker serves clients.
 func (b *Broker) Ready() bool { return b.ready.Load() }
 
-// Behind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the
+// ReplicasBehind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the
 // next start. Its purpose is to tell a rolling update when to continue, not to monitor replication.
-func (b *Broker) Behind() int {
+func (b *Broker) ReplicasBehind() int {
 	if !b.opts.Clustered || b.caughtUp.Load() {
 		return 0
 	}
@@ -597,7 +597,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.Sockets.Close()
 	b.Audit.Summarize()
 	if b.auditTopic != nil {
-		b.auditTopic.finish()
+		b.auditTopic.flushAndStop()
 	}
 	defer b.Audit.Close()
 	b.cancel()

@@ -64,21 +64,21 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 func (c *client) Close() {
 	c.h.telemetry.Forget(c.conn.ID())
 	c.h.shares.CloseConnection(c.conn.ID())
-	if id := c.Follower.Load(); id > 0 && c.h.Done.Err() == nil {
+	if id := c.Follower.Load(); id > 0 && c.h.Ctx.Err() == nil {
 		c.h.Replicas.FollowerDisconnected(id - 1)
 	}
 }
 
-// connections is the [network.Handler].
-type connections struct{ *handlers }
+// connectionHandler is the [network.Handler].
+type connectionHandler struct{ *handlers }
 
 // Connect implements [network.Handler].
-func (h connections) Connect(c *network.Conn) network.ConnHandler {
+func (h connectionHandler) Connect(c *network.Conn) network.ConnHandler {
 	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}}, h: h.handlers, conn: c, produces: h.produces.Connect(c)}
 }
 
 // ConnectionDelay implements [network.Handler].
-func (h connections) ConnectionDelay(address netip.Addr) time.Duration {
+func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {
 	if !h.Quotas.Limits().Any(quota.ConnectionCreation) {
 		return 0
 	}
@@ -86,7 +86,7 @@ func (h connections) ConnectionDelay(address netip.Addr) time.Duration {
 }
 
 // Authenticated implements [network.Handler]. It records an authentication in the audit log.
-func (h connections) Authenticated(c *network.Conn, a *network.Authentication) error {
+func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
 	if !h.Audit.Enabled() {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (h connections) Authenticated(c *network.Conn, a *network.Authentication) e
 	}
 	if a.Err != nil {
 		e.Outcome, e.Reason = audit.Failed, a.Err.Error()
-		h.Audit.Note(e)
+		h.Audit.RecordAsync(e)
 		return nil
 	}
 	return h.Audit.Record(e)

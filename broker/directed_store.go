@@ -59,7 +59,7 @@ func (h *handlers) handleBrokerRequest(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	request.Exempt(r)
+	request.ExemptFromQuota(r)
 	if stop, ok := r.Msg.(*kmsg.StopReplicaRequest); ok && r.Version >= 4 {
 		// kmsg decodes the two fields after the controller id in the wrong order.
 		stop.IsKRaftController, stop.ControllerEpoch = r.Body[4] != 0, int32(binary.BigEndian.Uint32(r.Body[5:]))

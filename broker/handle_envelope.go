@@ -49,7 +49,7 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 	default:
 		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
-			if err := (connections{h}).Authenticated(r.Conn, &network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal}); err != nil {
+			if err := (connectionHandler{h}).Authenticated(r.Conn, &network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal}); err != nil {
 				r.HangUp(err)
 				return
 			}
@@ -95,7 +95,7 @@ func (h *handlers) clientListener() string {
 // on these connections are authorized as that user.
 type represented struct {
 	*handlers
-	peers *brokerclient.Peers
+	peers *brokerclient.Pool
 }
 
 // dial opens a connection on behalf of a caller, for use by a Kafka client. address is a broker's advertised address, or

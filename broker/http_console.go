@@ -26,7 +26,7 @@ func (b *Broker) listenConsole(ctx context.Context, l config.Listener) error {
 		return err
 	}
 	b.http.servers = append(b.http.servers, s)
-	b.recorder.Begin()
+	b.recorder.EnableHistory()
 	return nil
 }
 
@@ -50,12 +50,12 @@ func (b *Broker) provider(l config.Listener) (*web.Provider, error) {
 
 func (b *Broker) newRecorder() *stats.Recorder {
 	return stats.New(stats.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
-		Logs: b.logs, Lags: b.lags, Listeners: b.listenerStates})
+		Logs: b.logs, Lags: b.eachLag, Listeners: b.listenerStates})
 }
 
-// lags implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
+// eachLag implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
 // that partition, or with -1 if the high watermark is unknown.
-func (b *Broker) lags(each func(group string, partition protocol.TopicPartition, lag int64)) {
+func (b *Broker) eachLag(each func(group string, partition protocol.TopicPartition, lag int64)) {
 	offsets, ends := b.committedAndEnds()
 	for i := range offsets {
 		o := &offsets[i]

@@ -29,7 +29,7 @@ import (
 
 // loggedBroker is a broker that logs everything.
 type loggedBroker struct {
-	*node.Server
+	*node.Node
 	address string
 	log     *lockedBuffer
 }
@@ -69,7 +69,7 @@ func startLogged(t *testing.T, options ...string) *loggedBroker {
 	}
 	logger.Info(node.EffectiveConfig(c))
 	logger.Info(strings.Join(c.Print(true), "\n"))
-	if b.Server, err = node.Open(t.Context(), node.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
+	if b.Node, err = node.Open(t.Context(), node.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Close(context.Background()) })

@@ -142,7 +142,7 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 // writeCapacity writes how much load the broker could still take. Apache has separate threads for the network and for
 // handling requests. Here the same threads do both, so the idle metrics for the two thread pools have the same value.
 func (b *Broker) writeCapacity(w *exposition.Writer) {
-	idle := b.processor.idle()
+	idle := b.processor.idleShare()
 	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
 	w.Float(idle)
 	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")

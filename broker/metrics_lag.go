@@ -20,9 +20,9 @@ const lagPatience = 3 * time.Second
 // leader that never answers.
 const maxLagScrapes = 4
 
-// leaderEnds finds the high watermarks of partitions, whichever broker leads them. Only the leader knows the high
+// endOffsetCache finds the high watermarks of partitions, whichever broker leads them. Only the leader knows the high
 // watermark: this broker may have no replica, or one that is behind.
-type leaderEnds struct {
+type endOffsetCache struct {
 	mu sync.Mutex
 	// waiting counts, for each leader, the scrapes that wait for its answer.
 	waiting map[int32]int
@@ -61,7 +61,7 @@ func (b *Broker) committedAndEnds() ([]group.CommittedOffset, map[protocol.Topic
 
 // read stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if
 // its high watermark cannot be determined.
-func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
+func (l *endOffsetCache) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 	remote := map[int32][]protocol.TopicPartition{}
 	image := b.Image()
 	for tp := range ends {
@@ -121,7 +121,7 @@ func (l *leaderEnds) read(b *Broker, ends map[protocol.TopicPartition]int64) {
 	maps.Copy(ends, found)
 }
 
-func (l *leaderEnds) begin(leader int32) bool {
+func (l *endOffsetCache) begin(leader int32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting == nil {
@@ -134,7 +134,7 @@ func (l *leaderEnds) begin(leader int32) bool {
 	return true
 }
 
-func (l *leaderEnds) end(leader int32) {
+func (l *endOffsetCache) end(leader int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting[leader]--; l.waiting[leader] == 0 {

@@ -12,10 +12,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
-// processorMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's
+// cpuMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's
 // thread pools as the measure of how much more load a broker could take. In this broker the same threads read, handle and
 // answer requests, and they use processor time only while there is work.
-type processorMeter struct {
+type cpuMeter struct {
 	mu           sync.Mutex
 	older, newer processorSample // two samples, taken at least meterWindow apart
 }
@@ -30,14 +30,14 @@ type processorSample struct {
 const meterWindow = time.Minute
 
 // begin starts measuring.
-func (m *processorMeter) begin() { m.newer = sampleProcessor(); m.older = m.newer }
+func (m *cpuMeter) begin() { m.newer = sampleProcessor(); m.older = m.newer }
 
-// idle returns the idle share, from 0 to 1.
-func (m *processorMeter) idle() float64 {
-	return m.idleAt(sampleProcessor(), processors())
+// idleShare returns the idle share, from 0 to 1.
+func (m *cpuMeter) idleShare() float64 {
+	return m.idleAt(sampleProcessor(), availableCPUs())
 }
 
-func (m *processorMeter) idleAt(now processorSample, processors float64) float64 {
+func (m *cpuMeter) idleAt(now processorSample, processors float64) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.at.Sub(m.newer.at) >= meterWindow {
@@ -56,9 +56,9 @@ func sampleProcessor() processorSample {
 	return processorSample{at: time.Now(), used: used}
 }
 
-// processors returns how many processors the process may use, which can be a fraction. It reads the cgroup CPU limit itself,
+// availableCPUs returns how many processors the process may use, which can be a fraction. It reads the cgroup CPU limit itself,
 // because GOMAXPROCS rounds that limit to whole processors and never lowers it below two.
-func processors() float64 {
+func availableCPUs() float64 {
 	count := float64(runtime.GOMAXPROCS(0))
 	content, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {

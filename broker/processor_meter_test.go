@@ -13,7 +13,7 @@ func TestProcessorMeterAveragesTheLastMinutes(t *testing.T) {
 	at := func(seconds, used float64) processorSample {
 		return processorSample{at: start.Add(time.Duration(seconds * 1e9)), used: time.Duration(used * 1e9)}
 	}
-	m := processorMeter{older: at(0, 0), newer: at(0, 0)}
+	m := cpuMeter{older: at(0, 0), newer: at(0, 0)}
 	for _, step := range []struct {
 		seconds, used, want float64
 	}{

@@ -47,7 +47,7 @@ type Broker struct {
 	options []string
 	disk    disk
 
-	server  atomic.Pointer[node.Server] // keeps the most recent server while the broker is stopped
+	server  atomic.Pointer[node.Node] // keeps the most recent server while the broker is stopped
 	stopped atomic.Bool
 	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
 
@@ -99,7 +99,7 @@ func open(t testing.TB, count int, options []string) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{t: t, dir: dir}
-	if err := c.open(dir.data(), count, options); err != nil {
+	if err := c.open(dir.dataDir(), count, options); err != nil {
 		return nil, errors.Join(err, dir.remove())
 	}
 	return c, nil
@@ -201,7 +201,7 @@ func (b *Broker) Restart() {
 		b.t.Helper()
 	}
 	defer b.lock()()
-	b.fail(b.halt())
+	b.fail(b.stopKeepingPorts())
 	b.fail(b.resume())
 }
 
@@ -215,17 +215,17 @@ func (b *Broker) lock() (unlock func()) {
 	}
 }
 
-// halt stops the broker, and keeps its ports for resume. That loads the configuration again, because config providers may
+// stopKeepingPorts stops the broker, and keeps its ports for resume. That loads the configuration again, because config providers may
 // have new values.
-func (b *Broker) halt() error {
+func (b *Broker) stopKeepingPorts() error {
 	b.config = nil
-	return b.haltWith((*node.Server).Close)
+	return b.haltWith((*node.Node).Close)
 }
 
 // discard is halt for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
-func (b *Broker) discard() error { return b.haltWith((*node.Server).Discard) }
+func (b *Broker) discard() error { return b.haltWith((*node.Node).Discard) }
 
-func (b *Broker) haltWith(end func(*node.Server, context.Context) error) error {
+func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
 	addresses := b.Broker().Addresses()
 	for _, l := range b.Broker().Config().Broker().HTTPListeners {
 		addresses[l.Name] = b.Broker().HTTPAddress(l.Name)
@@ -298,9 +298,9 @@ func (b *Broker) Stop() {
 	}
 }
 
-func (b *Broker) stop() error { return b.stopWith((*node.Server).Close) }
+func (b *Broker) stop() error { return b.stopWith((*node.Node).Close) }
 
-func (b *Broker) stopWith(end func(*node.Server, context.Context) error) error {
+func (b *Broker) stopWith(end func(*node.Node, context.Context) error) error {
 	if b.stopped.Swap(true) {
 		return nil
 	}

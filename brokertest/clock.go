@@ -44,13 +44,13 @@ func (c *cluster) advance(d time.Duration) (err error) {
 		if err == nil {
 			ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 			defer cancel()
-			err = c.settle(ctx)
+			err = c.waitForCoordinators(ctx)
 		}
 	}
 	// The coordinators register their periodic checks with the clock themselves. The periodic tasks of the logs are
 	// registered here, with the current settings.
 	var failed error
-	for _, b := range c.running() {
+	for _, b := range c.runningBrokers() {
 		logs, settings := b.Broker().Parts().Logs, b.Broker().Config().Broker()
 		defer moved.OnAdvance(settings.Log.RetentionCheckInterval, logs.RunRetention)()
 		defer moved.OnAdvance(settings.Log.ProducerIDExpirationCheckInterval, logs.RunProducerExpiration)()
@@ -58,14 +58,14 @@ func (c *cluster) advance(d time.Duration) (err error) {
 	}
 	settle()
 	moved.Advance(d, settle)
-	return errors.Join(err, failed, awaitMetadata(context.Background(), c.running()))
+	return errors.Join(err, failed, awaitMetadata(context.Background(), c.runningBrokers()))
 }
 
-// settle waits until the coordinators have finished their pending writes, including the markers of aborted transactions.
-func (c *cluster) settle(ctx context.Context) error {
-	for _, b := range c.running() {
+// waitForCoordinators waits until the coordinators have finished their pending writes, including the markers of aborted transactions.
+func (c *cluster) waitForCoordinators(ctx context.Context) error {
+	for _, b := range c.runningBrokers() {
 		parts := b.Broker().Parts()
-		err := until(ctx, func() error {
+		err := retryUntilOK(ctx, func() error {
 			if !parts.Transactions.Idle() {
 				return fmt.Errorf("the transaction coordinator of broker %d is still writing", b.id())
 			}

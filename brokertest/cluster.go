@@ -27,12 +27,12 @@ const awaitTimeout = 2 * time.Minute
 type cluster struct {
 	// Constant after open.
 	t       testing.TB // nil if the cluster was started by Open
-	dir     *temporary // removed by close
+	dir     *tempDir   // removed by close
 	brokers []*Broker
-	release *release // the Kafka release whose API versions are offered; nil for our own
+	release *apacheRelease // the Kafka release whose API versions are offered; nil for our own
 
 	rules    rules
-	recorder recorder
+	recorder requestRecorder
 	clock    atomic.Pointer[clock.Clock] // Reset replaces it
 
 	// changing is held exclusively during a reset, an event or a clock advance. Stop and Restart take only the read lock,
@@ -90,7 +90,7 @@ func (c *cluster) open(dir string, count int, options []string) (err error) {
 	}
 	c.clock.Store(new(clock.Clock))
 	if err := c.startAll((*Broker).start); err != nil {
-		return errors.Join(err, c.each((*Broker).stop))
+		return errors.Join(err, c.forEachBroker((*Broker).stop))
 	}
 	return nil
 }
@@ -128,13 +128,13 @@ func clusterOptions(dir string, count int, options []string) ([][]string, error)
 			return nil, err
 		}
 		own := append([]string{fmt.Sprintf("node.id=%d", id+1), listeners[id]}, common...)
-		all = append(all, withDefaults(dir, below(dir, own)))
+		all = append(all, withDefaults(dir, resolveLogDirs(dir, own)))
 	}
 	return all, nil
 }
 
-// each calls f for all brokers at the same time.
-func (c *cluster) each(f func(*Broker) error) error {
+// forEachBroker calls f for all brokers at the same time.
+func (c *cluster) forEachBroker(f func(*Broker) error) error {
 	if len(c.brokers) == 1 {
 		return f(c.brokers[0]) // call directly, which is faster than growing the stack of a new goroutine
 	}
@@ -149,7 +149,7 @@ func (c *cluster) each(f func(*Broker) error) error {
 
 // startAll starts all brokers, each of which waits for the others.
 func (c *cluster) startAll(start func(*Broker) error) error {
-	if err := c.each(start); err != nil {
+	if err := c.forEachBroker(start); err != nil {
 		return err
 	}
 	if len(c.brokers) == 1 {
@@ -161,15 +161,15 @@ func (c *cluster) startAll(start func(*Broker) error) error {
 	return c.awaitRunning(context.Background())
 }
 
-// running returns the brokers that are not stopped.
-func (c *cluster) running() []*Broker {
+// runningBrokers returns the brokers that are not stopped.
+func (c *cluster) runningBrokers() []*Broker {
 	return slices.DeleteFunc(slices.Clone(c.brokers), func(b *Broker) bool { return b.stopped.Load() })
 }
 
 // awaitRunning waits until each running broker knows which brokers run.
 func (c *cluster) awaitRunning(ctx context.Context) error {
-	return until(ctx, func() error {
-		for _, b := range c.running() {
+	return retryUntilOK(ctx, func() error {
+		for _, b := range c.runningBrokers() {
 			for _, other := range c.brokers {
 				if b.Store().Image().IsAlive(other.id()) == other.stopped.Load() {
 					return fmt.Errorf("broker %d does not know whether broker %d runs", b.id(), other.id())
@@ -208,7 +208,7 @@ func awaitMetadata(ctx context.Context, brokers []*Broker) error {
 	for _, b := range brokers {
 		newest = max(newest, b.Store().Image().Version())
 	}
-	return until(ctx, func() error {
+	return retryUntilOK(ctx, func() error {
 		if slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Store().Image().Version() < newest }) {
 			return errors.New("not all brokers have the newest metadata")
 		}
@@ -216,8 +216,8 @@ func awaitMetadata(ctx context.Context, brokers []*Broker) error {
 	})
 }
 
-// until calls f until it returns nil. After awaitTimeout, or when ctx ends, it returns errNotReached with f's error.
-func until(ctx context.Context, f func() error) error {
+// retryUntilOK calls f until it returns nil. After awaitTimeout, or when ctx ends, it returns errNotReached with f's error.
+func retryUntilOK(ctx context.Context, f func() error) error {
 	deadline := time.Now().Add(awaitTimeout)
 	for pause := time.Millisecond; ; pause = min(pause+time.Millisecond/2, conditionInterval) {
 		err := f()
@@ -231,8 +231,8 @@ func until(ctx context.Context, f func() error) error {
 	}
 }
 
-// below returns the options with each relative path in log.dirs resolved against dir.
-func below(dir string, options []string) []string {
+// resolveLogDirs returns the options with each relative path in log.dirs resolved against dir.
+func resolveLogDirs(dir string, options []string) []string {
 	for i, option := range options {
 		if paths, ok := strings.CutPrefix(option, "log.dirs="); ok {
 			all := strings.Split(paths, ",")

@@ -30,7 +30,7 @@ const maxControlBytes = 64 << 20
 func (b *Broker) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /rules", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Rules()) })
-	mux.Handle("POST /rules", post(http.StatusCreated, func(_ context.Context, r Rule) (any, error) { return b.rules.add(r) }))
+	mux.Handle("POST /rules", postHandler(http.StatusCreated, func(_ context.Context, r Rule) (any, error) { return b.rules.add(r) }))
 	mux.HandleFunc("DELETE /rules", func(w http.ResponseWriter, _ *http.Request) {
 		b.rules.removeAll()
 		w.WriteHeader(http.StatusNoContent)
@@ -50,24 +50,24 @@ func (b *Broker) Control() http.Handler {
 		w.WriteHeader(http.StatusNoContent)
 	})
 	mux.HandleFunc("GET /requests", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Requests()) })
-	mux.Handle("POST /wait", post(http.StatusNoContent, func(ctx context.Context, c Condition) (any, error) { return nil, b.await(ctx, c) }))
+	mux.Handle("POST /wait", postHandler(http.StatusNoContent, func(ctx context.Context, c Condition) (any, error) { return nil, b.await(ctx, c) }))
 	now := func() any { return map[string]int64{"nowMs": b.Now().UnixMilli()} }
 	mux.HandleFunc("GET /clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, now()) })
-	mux.Handle("POST /clock", post(http.StatusOK, func(_ context.Context, a advanceJSON) (any, error) {
+	mux.Handle("POST /clock", postHandler(http.StatusOK, func(_ context.Context, a advanceJSON) (any, error) {
 		if a.AdvanceMs == nil || *a.AdvanceMs < 0 || *a.AdvanceMs > maxAhead.Milliseconds() {
 			return nil, fmt.Errorf("advanceMs is required and must be between 0 and %d", maxAhead.Milliseconds())
 		}
 		err := b.advance(time.Duration(*a.AdvanceMs) * time.Millisecond)
 		return now(), err
 	}))
-	mux.Handle("POST /events", post(http.StatusOK, func(ctx context.Context, e Event) (any, error) {
+	mux.Handle("POST /events", postHandler(http.StatusOK, func(ctx context.Context, e Event) (any, error) {
 		id, err := b.cause(ctx, e)
 		if id < 0 {
 			return struct{}{}, err
 		}
 		return map[string]int32{"broker": id}, err
 	}))
-	mux.Handle("POST /topics", post(http.StatusNoContent, func(ctx context.Context, t topicsJSON) (any, error) { return nil, b.createTopics(ctx, t.Topics) }))
+	mux.Handle("POST /topics", postHandler(http.StatusNoContent, func(ctx context.Context, t topicsJSON) (any, error) { return nil, b.createTopics(ctx, t.Topics) }))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(openAPI)
@@ -92,8 +92,8 @@ type (
 	}
 )
 
-// post returns a handler that calls f with the body of the request, and answers with status and f's result.
-func post[T any](status int, f func(context.Context, T) (any, error)) http.HandlerFunc {
+// postHandler returns a handler that calls f with the body of the request, and answers with status and f's result.
+func postHandler[T any](status int, f func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var asked T
 		var result any

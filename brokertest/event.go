@@ -106,18 +106,18 @@ func (c *cluster) cause(ctx context.Context, e Event) (broker int32, err error) 
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if len(c.running()) == 0 && e.Kind != BrokerUp {
+	if len(c.runningBrokers()) == 0 && e.Kind != BrokerUp {
 		return noBroker, errors.New("no broker runs")
 	}
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
-	if err = awaitMetadata(ctx, c.running()); err == nil {
+	if err = awaitMetadata(ctx, c.runningBrokers()); err == nil {
 		broker, err = kind.cause(c, ctx, e)
 	}
 	if err != nil {
 		return noBroker, fmt.Errorf("%s: %w", e.Kind, err)
 	}
-	return broker, awaitMetadata(ctx, c.running())
+	return broker, awaitMetadata(ctx, c.runningBrokers())
 }
 
 // onBroker adapts f to the cause function of an event that affects one broker.
@@ -152,10 +152,10 @@ func (b *Broker) goDown(ctx context.Context) error {
 	switch {
 	case b.stopped.Load():
 		return errStopped
-	case len(b.brokers) > 1 && 2*(len(b.running())-1) <= len(b.brokers):
+	case len(b.brokers) > 1 && 2*(len(b.runningBrokers())-1) <= len(b.brokers):
 		return errors.New("more than half of the brokers must keep running, or the cluster has no controller")
 	}
-	if err := b.halt(); err != nil {
+	if err := b.stopKeepingPorts(); err != nil {
 		return err
 	}
 	return b.awaitRunning(ctx)
@@ -165,7 +165,7 @@ func (b *Broker) comeUp(ctx context.Context) error {
 	if !b.stopped.Load() {
 		return errors.New("the broker runs")
 	}
-	if err := b.halt(); err != nil { // Stop does not record the ports, so halt does it now
+	if err := b.stopKeepingPorts(); err != nil { // Stop does not record the ports, so halt does it now
 		return err
 	}
 	if err := b.resume(); err != nil {

@@ -93,7 +93,7 @@ func (c *cluster) expireSessions(ctx context.Context, e Event) (int32, error) {
 	if _, err := at.Request(ctx, classic); err != nil { // a consumer group can have classic members too
 		return noBroker, err
 	}
-	return noBroker, c.settle(ctx)
+	return noBroker, c.waitForCoordinators(ctx)
 }
 
 // leaveEpoch is the member epoch of a heartbeat by which a member leaves.
@@ -136,8 +136,8 @@ func membersOf(ctx context.Context, at *kgo.Broker, group string) (members []mem
 	return members, nil
 }
 
-// transaction returns the coordinator of a transactional id, and the id's state.
-func (c *cluster) transaction(ctx context.Context, id string) (*txn.Coordinator, txn.Description, error) {
+// findTransaction returns the coordinator of a transactional id, and the id's state.
+func (c *cluster) findTransaction(ctx context.Context, id string) (*txn.Coordinator, txn.Description, error) {
 	_, b, err := c.coordinatorOf(ctx, metadata.TransactionStateTopic, id)
 	if err != nil {
 		return nil, txn.Description{}, err
@@ -152,11 +152,11 @@ func (c *cluster) transaction(ctx context.Context, id string) (*txn.Coordinator,
 
 // fenceProducer does what a new producer with the same transactional id does first.
 func (c *cluster) fenceProducer(ctx context.Context, e Event) (int32, error) {
-	transactions, d, err := c.transaction(ctx, e.TransactionalID)
+	transactions, d, err := c.findTransaction(ctx, e.TransactionalID)
 	if err != nil {
 		return noBroker, err
 	}
-	return noBroker, until(ctx, func() error {
+	return noBroker, retryUntilOK(ctx, func() error {
 		done := make(chan protocol.ErrorCode, 1)
 		transactions.InitProducerID(ctx, e.TransactionalID, d.TimeoutMs, txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
 		select {
@@ -172,7 +172,7 @@ func (c *cluster) fenceProducer(ctx context.Context, e Event) (int32, error) {
 }
 
 func (c *cluster) abortTransaction(ctx context.Context, e Event) (int32, error) {
-	transactions, open, err := c.transaction(ctx, e.TransactionalID)
+	transactions, open, err := c.findTransaction(ctx, e.TransactionalID)
 	if err != nil {
 		return noBroker, err
 	}
@@ -180,7 +180,7 @@ func (c *cluster) abortTransaction(ctx context.Context, e Event) (int32, error) 
 		return noBroker, fmt.Errorf("%s has no open transaction: it is %v", e.TransactionalID, open.State)
 	}
 	var ended txn.Description
-	err = until(ctx, func() error {
+	err = retryUntilOK(ctx, func() error {
 		ended, _ = transactions.Describe(e.TransactionalID)
 		if ended.State == txn.Ongoing && ended.Producer == open.Producer {
 			transactions.TimeOut(e.TransactionalID) // repeated, because it has no effect while a partition is being added

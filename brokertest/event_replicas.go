@@ -11,7 +11,7 @@ import (
 )
 
 // store returns the metadata store of a running broker.
-func (c *cluster) store() metadata.Store { return c.running()[0].Store() }
+func (c *cluster) store() metadata.Store { return c.runningBrokers()[0].Store() }
 
 func (c *cluster) newLeader(ctx context.Context, e Event) (int32, error) {
 	return c.moveLeader(ctx, protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Broker)
@@ -26,7 +26,7 @@ func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to
 	if p == nil {
 		return noBroker, fmt.Errorf("there is no partition %v", tp)
 	}
-	candidates := c.successors(p)
+	candidates := c.leaderCandidates(p)
 	switch {
 	case len(candidates) == 0:
 		return noBroker, fmt.Errorf("%v has no in-sync replica but its leader", tp)
@@ -38,8 +38,8 @@ func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to
 	return to, c.elect(ctx, map[protocol.TopicPartition]int32{tp: to})
 }
 
-// successors returns the replicas that can take over a partition from its leader.
-func (c *cluster) successors(p *metadata.Partition) []int32 {
+// leaderCandidates returns the replicas that can take over a partition from its leader.
+func (c *cluster) leaderCandidates(p *metadata.Partition) []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool {
 		b := c.broker(id)
 		return id == p.Leader || !p.InISR(id) || b == nil || b.stopped.Load() || b.lagging.Load()
@@ -49,7 +49,7 @@ func (c *cluster) successors(p *metadata.Partition) []int32 {
 // elect makes brokers the preferred leaders of partitions and elects them, as an administrator would. It waits until all
 // brokers know.
 func (c *cluster) elect(ctx context.Context, leaders map[protocol.TopicPartition]int32) error {
-	err := until(ctx, func() error {
+	err := retryUntilOK(ctx, func() error {
 		var reorder metadata.AlterReassignments
 		var election metadata.ElectLeaders
 		for tp, to := range leaders {
@@ -70,7 +70,7 @@ func (c *cluster) elect(ctx context.Context, leaders map[protocol.TopicPartition
 	if err != nil {
 		return err
 	}
-	return awaitMetadata(ctx, c.running())
+	return awaitMetadata(ctx, c.runningBrokers())
 }
 
 func firstError(results []metadata.PartitionResult, err error) error {
@@ -89,12 +89,12 @@ func (b *Broker) fallBehind(ctx context.Context) error {
 		return errAlone
 	}
 	b.lagging.Store(true)
-	return until(ctx, func() error {
+	return retryUntilOK(ctx, func() error {
 		leaders, changes := map[protocol.TopicPartition]int32{}, map[int32][]metadata.ISRChange{}
 		image := b.store().Image()
 		for t := range image.Topics() {
 			for i, p := range t.Partitions {
-				switch successors := b.successors(p); {
+				switch successors := b.leaderCandidates(p); {
 				case !p.InISR(b.id()) || p.Leader == metadata.NoLeader:
 				case p.Leader != b.id():
 					change := metadata.ISRChange{TopicID: t.ID, Partition: int32(i), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Recovery: p.Recovery}
@@ -131,7 +131,7 @@ func (b *Broker) catchUp(ctx context.Context) error {
 
 // awaitInSync waits until the broker is in the ISR of all its partitions that have a leader.
 func (b *Broker) awaitInSync(ctx context.Context) error {
-	return until(ctx, func() error {
+	return retryUntilOK(ctx, func() error {
 		for t := range b.Store().Image().Topics() {
 			for i, p := range t.Partitions {
 				if p.Leader != metadata.NoLeader && p.HasReplica(b.id()) && !p.InISR(b.id()) {

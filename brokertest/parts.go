@@ -12,7 +12,7 @@ const partInterval = 10 * time.Millisecond
 
 // sendInParts sends half of an intercepted answer, or all of it slowly. The parameter kept is the request's entry in the
 // recording, or nil if recording is off.
-func (a *activeRule) sendInParts(r *network.Request, kept *recorded) {
+func (a *activeRule) sendInParts(r *network.Request, kept *recordedRequest) {
 	answer, err := wholeAnswer(r)
 	r.DropAnswer()
 	time.Sleep(a.Rule.Delay)

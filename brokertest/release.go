@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// release is a release of Apache Kafka whose APIs and versions the broker offers instead of its own. The broker closes the
+// apacheRelease is a release of Apache Kafka whose APIs and versions the broker offers instead of its own. The broker closes the
 // connection on any other request, as that release does.
-type release struct {
+type apacheRelease struct {
 	name         string
 	versions     *kversion.Versions
 	major, minor int
@@ -43,27 +43,27 @@ var earlierDefaults = []struct {
 
 // releaseOption replaces the option "as=2.8" by the defaults of that release, which the other options override. It returns
 // nil if there is no such option.
-func releaseOption(options []string) (*release, []string, error) {
+func releaseOption(options []string) (*apacheRelease, []string, error) {
 	i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "as=") })
 	if i < 0 {
 		return nil, options, nil
 	}
 	name := strings.TrimPrefix(options[i], "as=")
-	r := &release{name: name, versions: kversion.FromString(cmp.Or(lastOfSeries[name], name))}
+	r := &apacheRelease{name: name, versions: kversion.FromString(cmp.Or(lastOfSeries[name], name))}
 	if r.versions == nil {
 		return nil, nil, fmt.Errorf("as=%s: there is no such release of Apache Kafka; the releases are 0.8.0 to 4.4, such as 0.10.2, 2.8 and 4.0", name)
 	}
 	fmt.Sscanf(strings.TrimPrefix(name, "v"), "%d.%d", &r.major, &r.minor)
 	var defaults []string
 	for _, d := range earlierDefaults {
-		if !r.since(d.major, d.minor) {
+		if !r.isAtLeast(d.major, d.minor) {
 			defaults = append(defaults, d.option)
 		}
 	}
 	return r, slices.Concat(defaults, options[:i], options[i+1:]), nil
 }
 
-func (r *release) since(major, minor int) bool {
+func (r *apacheRelease) isAtLeast(major, minor int) bool {
 	return r.major > major || r.major == major && r.minor >= minor
 }
 
@@ -77,12 +77,12 @@ var lowest = map[int16]int16{
 }
 
 // versionsOf returns the lowest and the highest version that the release lists for an API.
-func (r *release) versionsOf(key int16) (low, high int16, ok bool) {
+func (r *apacheRelease) versionsOf(key int16) (low, high int16, ok bool) {
 	high, ok = r.versions.LookupMaxKeyVersion(key)
-	if r.since(4, 0) {
+	if r.isAtLeast(4, 0) {
 		low = min(lowest[key], high)
 	}
-	if key == protocol.KeyJoinGroup && r.since(4, 0) && !r.since(4, 1) {
+	if key == protocol.KeyJoinGroup && r.isAtLeast(4, 0) && !r.isAtLeast(4, 1) {
 		low = 2 // versions 0 and 1 came back later (KAFKA-19444)
 	}
 	return low, high, ok
@@ -90,9 +90,9 @@ func (r *release) versionsOf(key int16) (low, high int16, ok bool) {
 
 // handler returns the function that should serve a request: normally handle, but for ApiVersions one that answers as the
 // release does. If the release does not support the request, handler closes the connection and returns nil.
-func (r *release) handler(req *network.Request, handle func(*network.Request)) func(*network.Request) {
+func (r *apacheRelease) handler(req *network.Request, handle func(*network.Request)) func(*network.Request) {
 	low, high, ok := r.versionsOf(req.Key)
-	if req.Key == protocol.KeyProduce && r.since(4, 0) {
+	if req.Key == protocol.KeyProduce && r.isAtLeast(4, 0) {
 		low = 3 // Kafka 4 advertises lower versions, because librdkafka needs that, but refuses them
 	}
 	switch {
@@ -105,13 +105,13 @@ func (r *release) handler(req *network.Request, handle func(*network.Request)) f
 	return handle
 }
 
-func (r *release) answerAPIVersions(req *network.Request) {
+func (r *apacheRelease) answerAPIVersions(req *network.Request) {
 	_, high, _ := r.versionsOf(protocol.KeyAPIVersions)
 	resp := protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1}
 	version := req.Version
 	if version > high && req.Conn.Authenticated() { // before authenticating, a client may send ApiVersions only once
 		version, resp.ErrorCode = 0, protocol.ErrUnsupportedVersion
-		if r.since(2, 4) { // KIP-511; earlier releases send no range, and clients fall back to version 0
+		if r.isAtLeast(2, 4) { // KIP-511; earlier releases send no range, and clients fall back to version 0
 			resp.APIs = []protocol.APIVersionRange{{Key: protocol.KeyAPIVersions, Max: high}}
 		}
 	} else {

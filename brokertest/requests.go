@@ -64,14 +64,14 @@ func (r Request) MarshalJSON() ([]byte, error) {
 	}{r.Time, r.Broker, r.ClientID, r.API, r.Version, r.Message, r.Answer, float64(r.Took.Microseconds()) / 1000, r.Rule})
 }
 
-// recorded is a request in the form in which it is kept. It is decoded when a test asks for it.
-type recorded struct {
+// recordedRequest is a request in the form in which it is kept. It is decoded when a test asks for it.
+type recordedRequest struct {
 	Request
-	recorder *recorder
+	recorder *requestRecorder
 	key      int16
 	body     message
 
-	// The answer, guarded by recorder.mu.
+	// The answer, guarded by requestRecorder.mu.
 	answered bool
 	answer   message
 }
@@ -83,21 +83,21 @@ type message struct {
 	records []network.Attachment // for an answer, the parts that were sent directly from log files
 }
 
-// recorder keeps the newest requests of each client.
-type recorder struct {
+// requestRecorder keeps the newest requests of each client.
+type requestRecorder struct {
 	on atomic.Bool
 
 	mu      sync.Mutex
-	clients map[string][]*recorded // by client id; the oldest first
+	clients map[string][]*recordedRequest // by client id; the oldest first
 }
 
 // begin records a request that is about to be handled, and arranges to record its answer too. It returns nil if recording is
 // off.
-func (rec *recorder) begin(r *network.Request) *recorded {
+func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	if !rec.on.Load() {
 		return nil
 	}
-	k := &recorded{Request: Request{Time: time.Now(), Broker: brokerOf(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
+	k := &recordedRequest{Request: Request{Time: time.Now(), Broker: brokerOf(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
 	if len(r.Body) <= keptBytes {
 		k.body.bytes = slices.Clone(r.Body)
 	}
@@ -105,7 +105,7 @@ func (rec *recorder) begin(r *network.Request) *recorded {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if rec.clients == nil {
-		rec.clients = map[string][]*recorded{}
+		rec.clients = map[string][]*recordedRequest{}
 	}
 	list := append(rec.clients[k.ClientID], k)
 	rec.clients[k.ClientID] = list[max(0, len(list)-keptRequests):]
@@ -122,14 +122,14 @@ func (rec *recorder) begin(r *network.Request) *recorded {
 }
 
 // awaitAnswer installs a hook that records the request's answer just before it is sent. It does not block.
-func (k *recorded) awaitAnswer(r *network.Request) {
+func (k *recordedRequest) awaitAnswer(r *network.Request) {
 	r.InterceptAnswer(func() {
 		k.noteAnswer(r)
 		r.SendAnswer()
 	})
 }
 
-func (k *recorded) noteAnswer(r *network.Request) {
+func (k *recordedRequest) noteAnswer(r *network.Request) {
 	k.recorder.mu.Lock()
 	defer k.recorder.mu.Unlock()
 	if k.answered = len(r.Encoded) > 0; k.answered {
@@ -141,15 +141,15 @@ func (k *recorded) noteAnswer(r *network.Request) {
 	}
 }
 
-// applied notes the rule that applied to the request.
-func (k *recorded) applied(rule int) {
+// noteRule notes the rule that applied to the request.
+func (k *recordedRequest) noteRule(rule int) {
 	k.recorder.mu.Lock()
 	defer k.recorder.mu.Unlock()
 	k.Rule = rule
 }
 
 // all returns the requests of all clients in the order of their times.
-func (rec *recorder) all() []Request {
+func (rec *requestRecorder) all() []Request {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	all := []Request{}
@@ -164,14 +164,14 @@ func (rec *recorder) all() []Request {
 	return all
 }
 
-func (rec *recorder) forget() {
+func (rec *requestRecorder) clear() {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	rec.clients = nil
 }
 
 // describe decodes the request and its answer.
-func (k *recorded) describe() (message, answer string) {
+func (k *recordedRequest) describe() (message, answer string) {
 	request := kmsg.RequestForKey(k.key)
 	if request == nil {
 		return fmt.Sprintf("{%d bytes}", k.body.size), ""
@@ -271,7 +271,7 @@ func (b *Broker) RecordRequests(t testing.TB) {
 				t.Log(r)
 			}
 		}
-		b.recorder.forget()
+		b.recorder.clear()
 	})
 }
 

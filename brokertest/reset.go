@@ -38,8 +38,8 @@ func (c *cluster) reset() error {
 		}
 	}
 	c.rules.removeAll()
-	c.recorder.forget()
-	if err := c.each((*Broker).discard); err != nil {
+	c.recorder.clear()
+	if err := c.forEachBroker((*Broker).discard); err != nil {
 		return err
 	}
 	for _, b := range c.brokers {

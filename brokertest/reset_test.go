@@ -26,7 +26,7 @@ func produceOne(ctx context.Context, t *testing.T, b *Broker) error {
 func TestResetCanBeRepeatedAfterAnError(t *testing.T) {
 	b := Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	kafka, http := b.Address(), b.Address("HTTP")
-	if err := b.halt(); err != nil { // as a reset leaves it that could not remove a file
+	if err := b.stopKeepingPorts(); err != nil { // as a reset leaves it that could not remove a file
 		t.Fatal(err)
 	}
 	for range 3 {
@@ -86,11 +86,11 @@ func TestResetLeavesNoRemovedFileOpen(t *testing.T) {
 	b.Reset()
 	descriptors, _ := filepath.Glob("/proc/self/fd/*")
 	for _, descriptor := range descriptors {
-		if path, _ := os.Readlink(descriptor); strings.HasPrefix(path, b.dir.data()) && strings.HasSuffix(path, " (deleted)") {
+		if path, _ := os.Readlink(descriptor); strings.HasPrefix(path, b.dir.dataDir()) && strings.HasSuffix(path, " (deleted)") {
 			t.Errorf("%s is still open", path)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(b.dir.data(), "orders-0")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(b.dir.dataDir(), "orders-0")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the directory of the partition is not removed: %v", err)
 	}
 }

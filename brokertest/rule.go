@@ -220,7 +220,7 @@ func (b *Broker) intercept(r *network.Request, handle func(*network.Request)) {
 		handle(r)
 		return
 	}
-	if sender := b.peer(r.ClientID); sender != nil {
+	if sender := b.brokerByClientID(r.ClientID); sender != nil {
 		if r.Key == protocol.KeyFetch && sender.lagging.Load() {
 			r.HangUp(errors.New("the test keeps the replicas of this broker out of sync"))
 			return
@@ -237,8 +237,8 @@ func (b *Broker) intercept(r *network.Request, handle func(*network.Request)) {
 	b.rules.intercept(r, handle, kept)
 }
 
-// peer returns the broker of this cluster that uses clientID for its requests, or nil if there is none.
-func (c *cluster) peer(clientID string) *Broker {
+// brokerByClientID returns the broker of this cluster that uses clientID for its requests, or nil if there is none.
+func (c *cluster) brokerByClientID(clientID string) *Broker {
 	if id, ok := strings.CutPrefix(clientID, "broker-"); ok && len(c.brokers) > 1 {
 		if n, err := strconv.Atoi(id); err == nil && n >= 1 && n <= len(c.brokers) {
 			return c.brokers[n-1]
@@ -252,7 +252,7 @@ func brokerOf(r *network.Request) int32 { return request.ClientOf(r).Context.Nod
 
 // intercept sees every request before its handler does, and applies the rules. The parameter kept is the request's entry in
 // the recording, or nil if recording is off.
-func (rs *rules) intercept(r *network.Request, handle func(*network.Request), kept *recorded) {
+func (rs *rules) intercept(r *network.Request, handle func(*network.Request), kept *recordedRequest) {
 	if rs.count.Load() == 0 {
 		handle(r)
 		return
@@ -264,7 +264,7 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 	}
 	rule, sessionEnds := rs.match(r, message)
 	if kept != nil && rule != nil {
-		kept.applied(rule.ID)
+		kept.noteRule(rule.ID)
 	}
 	switch {
 	case sessionEnds:
@@ -283,11 +283,11 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 				kept.awaitAnswer(r)
 			}
 			if rule.Rule.Delay == 0 {
-				rule.end(r, message)
+				rule.failRequest(r, message)
 				return
 			}
 			r.Conn.Mute(rule.Rule.Delay) // like Apache Kafka, read no further request until the answer is sent
-			time.AfterFunc(rule.Rule.Delay, func() { rule.end(r, message) })
+			time.AfterFunc(rule.Rule.Delay, func() { rule.failRequest(r, message) })
 		})
 		handle(r)
 	case rule.Rule.Delay > 0 && !r.Delay(rule.Rule.Delay):
@@ -295,12 +295,12 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 	case rule.Rule.Error == "" && !rule.Rule.Cut && !rule.Rule.NoAnswer:
 		handle(r)
 	default:
-		rule.end(r, message)
+		rule.failRequest(r, message)
 	}
 }
 
-// end ends a request in the way that the rule defines.
-func (a *activeRule) end(r *network.Request, message kmsg.Request) {
+// failRequest ends a request in the way that the rule defines.
+func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 	if a.Rule.After && (a.Rule.Error != "" || a.Rule.Cut || a.Rule.NoAnswer) {
 		r.DropAnswer()
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
-// temporary is a directory that is removed when this process ends. A lock on a file in it tells other processes that it
+// tempDir is a directory that is removed when this process ends. A lock on a file in it tells other processes that it
 // is in use. If the process is killed, the directory stays, and a later process removes it.
-type temporary struct {
+type tempDir struct {
 	path string
 	lock *os.File
 }
@@ -37,7 +37,7 @@ func temporaryParent() string {
 // directories of the brokers that this process has started.
 var cleaned sync.Once
 
-func newTemporary() (*temporary, error) {
+func newTemporary() (*tempDir, error) {
 	parent := temporaryParent()
 	cleaned.Do(func() { removeAbandoned(parent) })
 	path, err := os.MkdirTemp(parent, temporaryPrefix)
@@ -46,8 +46,8 @@ func newTemporary() (*temporary, error) {
 	}
 	// The lock file is renamed to lockName only after it is locked. So while this process lives, no other process can find
 	// the file unlocked and take the directory for abandoned.
-	t := &temporary{path: path}
-	err = os.Mkdir(t.data(), 0o700)
+	t := &tempDir{path: path}
+	err = os.Mkdir(t.dataDir(), 0o700)
 	if err == nil {
 		t.lock, err = os.Create(filepath.Join(path, "new"))
 	}
@@ -68,10 +68,10 @@ func newTemporary() (*temporary, error) {
 	return t, nil
 }
 
-// data is the part of the directory for the broker.
-func (t *temporary) data() string { return filepath.Join(t.path, "data") }
+// dataDir is the part of the directory for the broker.
+func (t *tempDir) dataDir() string { return filepath.Join(t.path, "data") }
 
-func (t *temporary) remove() error {
+func (t *tempDir) remove() error {
 	err := os.RemoveAll(t.path)
 	if t.lock != nil {
 		t.lock.Close()

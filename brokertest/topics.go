@@ -112,7 +112,7 @@ func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
 			return fmt.Errorf("create topic %s: %w %s", t.Name, err, created.ErrMessage)
 		}
 	}
-	if err := awaitMetadata(ctx, b.running()); err != nil {
+	if err := awaitMetadata(ctx, b.runningBrokers()); err != nil {
 		return err
 	}
 	// An idempotent producer keeps retrying a sent batch even after ctx ends, so close the client to stop it.

@@ -79,7 +79,7 @@ const ownClient = "barnabas-test-control"
 // client returns a new client of the running brokers.
 func (c *cluster) client(options ...kgo.Opt) (*kgo.Client, error) {
 	var seeds []string
-	for _, b := range c.running() {
+	for _, b := range c.runningBrokers() {
 		for _, l := range b.Broker().Listeners() {
 			if l.Protocol.String() == "PLAINTEXT" {
 				seeds = append(seeds, l.Address)
@@ -112,7 +112,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 	defer cancel()
 	missing := ""
 	for {
-		now, err := c.missing(ctx, client)
+		now, err := c.describeUnmet(ctx, client)
 		if err == nil && now == "" {
 			return nil
 		}
@@ -130,8 +130,8 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 	}
 }
 
-// missing describes the part of the condition that does not hold yet. It returns "" if the condition holds.
-func (c Condition) missing(ctx context.Context, client *kgo.Client) (string, error) {
+// describeUnmet describes the part of the condition that does not hold yet. It returns "" if the condition holds.
+func (c Condition) describeUnmet(ctx context.Context, client *kgo.Client) (string, error) {
 	if c.Records > 0 {
 		admin := kadm.NewClient(client)
 		starts, err := admin.ListStartOffsets(ctx, c.Topic)

@@ -10,9 +10,9 @@ import (
 func (d *Draft) delta(after *Image) *Delta {
 	out := &Delta{Before: d.base, After: after, TopicsDeleted: d.removed}
 	// A topic that came back with the same id was changed, not deleted.
-	out.TopicsDeleted = slices.DeleteFunc(out.TopicsDeleted, func(t *Topic) bool { return after.same(t) != nil })
+	out.TopicsDeleted = slices.DeleteFunc(out.TopicsDeleted, func(t *Topic) bool { return after.matchingTopic(t) != nil })
 	for _, t := range slices.SortedFunc(maps.Values(d.topics), compareTopicNames) {
-		out.compareTopic(d.base.same(t), t)
+		out.compareTopic(d.base.matchingTopic(t), t)
 	}
 	for resource := range d.configs {
 		out.compareConfig(resource)
@@ -36,9 +36,9 @@ func (d *Draft) delta(after *Image) *Delta {
 	return out
 }
 
-// same returns the topic in this image that corresponds to t, a topic of another image, or nil if there is none. Topics are
+// matchingTopic returns the topic in this image that corresponds to t, a topic of another image, or nil if there is none. Topics are
 // matched by id, or by name if the cluster has not given one of them an id.
-func (m *Image) same(t *Topic) *Topic {
+func (m *Image) matchingTopic(t *Topic) *Topic {
 	if same := m.topicsByID.get(t.ID); same != nil {
 		return same
 	}
@@ -52,10 +52,10 @@ func (m *Image) same(t *Topic) *Topic {
 func Diff(before, after *Image) *Delta {
 	out := &Delta{Before: before, After: after}
 	for t := range after.Topics() {
-		out.compareTopic(before.same(t), t)
+		out.compareTopic(before.matchingTopic(t), t)
 	}
 	for t := range before.topicsByID.all() {
-		if after.same(t) == nil {
+		if after.matchingTopic(t) == nil {
 			out.TopicsDeleted = append(out.TopicsDeleted, t)
 		}
 	}

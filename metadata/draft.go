@@ -96,24 +96,24 @@ func (d *Draft) Apply(r Record) error {
 	case *ScramCredentialRecord:
 		credential := r.ScramCredential
 		d.next.scram.put(&credential, d.token)
-		touch(&d.scram, ScramDeletion{r.User, r.Mechanism})
+		addToSet(&d.scram, ScramDeletion{r.User, r.Mechanism})
 	case *RemoveScramCredentialRecord:
 		d.next.scram.remove(r.ScramDeletion, d.token)
-		touch(&d.scram, r.ScramDeletion)
+		addToSet(&d.scram, r.ScramDeletion)
 	case *DelegationTokenRecord:
 		token := r.DelegationToken
 		d.next.tokens.put(&token, d.token)
-		touch(&d.tokens, r.ID)
+		addToSet(&d.tokens, r.ID)
 	case *RemoveDelegationTokenRecord:
 		d.next.tokens.remove(r.ID, d.token)
-		touch(&d.tokens, r.ID)
+		addToSet(&d.tokens, r.ID)
 	case *ACLRecord:
 		acl := r.ACL
 		d.next.acls.put(&acl, d.token)
-		touch(&d.acls, r.ACL.ID)
+		addToSet(&d.acls, r.ACL.ID)
 	case *RemoveACLRecord:
 		d.next.acls.remove(r.ID, d.token)
-		touch(&d.acls, r.ID)
+		addToSet(&d.acls, r.ID)
 	case *ProducerIDsRecord:
 		if r.Next < d.next.nextProducerID {
 			return fmt.Errorf("%w: producer ids from %d after %d", ErrRecordDoesNotFit, r.Next, d.next.nextProducerID)
@@ -129,8 +129,8 @@ func (d *Draft) Apply(r Record) error {
 	return nil
 }
 
-// touch adds k to a set, and allocates the set on first use.
-func touch[K comparable](set *map[K]struct{}, k K) {
+// addToSet adds k to a set, and allocates the set on first use.
+func addToSet[K comparable](set *map[K]struct{}, k K) {
 	if *set == nil {
 		*set = map[K]struct{}{}
 	}
@@ -148,7 +148,7 @@ func (d *Draft) putBroker(b *Broker) {
 	} else {
 		d.next.brokers = slices.Insert(d.next.brokers, at, b)
 	}
-	touch(&d.brokers, b.ID)
+	addToSet(&d.brokers, b.ID)
 }
 
 func (d *Draft) changeBroker(r *BrokerChangeRecord) error {
@@ -177,7 +177,7 @@ func (d *Draft) removeBroker(r *RemoveBrokerRecord) error {
 	}
 	d.next.brokers = slices.DeleteFunc(slices.Clone(d.next.brokers), func(b *Broker) bool { return b.ID == r.ID })
 	d.ownsLists.brokers = true
-	touch(&d.brokers, r.ID)
+	addToSet(&d.brokers, r.ID)
 	return nil
 }
 
@@ -374,7 +374,7 @@ func (p *Partition) check() error {
 }
 
 // partition replaces the slices in p with shared copies. No other goroutine may have access to p yet.
-func (n *interner) partition(p *Partition) {
+func (n *listInterner) partition(p *Partition) {
 	sameISR := equalIDs(p.ISR, p.Replicas)
 	p.Replicas = n.list(p.Replicas)
 	if sameISR {

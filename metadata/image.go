@@ -21,19 +21,19 @@ type Image struct {
 	nextProducerID  int64
 	partitionCount  int
 
-	topicsByName    table[string, Topic]
-	topicsByID      table[protocol.UUID, Topic]
-	topicsColliding table[string, Topic] // topics with a dot or underscore in their name, keyed by collisionName
+	topicsByName    persistentMap[string, Topic]
+	topicsByID      persistentMap[protocol.UUID, Topic]
+	topicsColliding persistentMap[string, Topic] // topics with a dot or underscore in their name, keyed by collisionName
 	topicsSorted    sortedTopics
 	brokers         []*Broker // ascending by id
-	configs         table[ConfigResource, configSet]
-	quotas          table[QuotaEntity, quotaSet]
-	scram           table[ScramDeletion, ScramCredential]
-	acls            table[protocol.UUID, ACL]
-	tokens          table[string, DelegationToken]
+	configs         persistentMap[ConfigResource, configSet]
+	quotas          persistentMap[QuotaEntity, quotaSet]
+	scram           persistentMap[ScramDeletion, ScramCredential]
+	acls            persistentMap[protocol.UUID, ACL]
+	tokens          persistentMap[string, DelegationToken]
 	features        map[string]int16
 
-	intern *interner
+	intern *listInterner
 }
 
 // configSet holds the configuration of one resource. It is never empty.

@@ -8,10 +8,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// interner keeps one shared copy of each distinct list of brokers or directories, because the partitions of a cluster use
+// listInterner keeps one shared copy of each distinct list of brokers or directories, because the partitions of a cluster use
 // only a few distinct lists. All images of one store share an interner. It is a cache, and is cleared when it reaches
 // internLimit.
-type interner struct {
+type listInterner struct {
 	mu   sync.Mutex
 	ids  map[string][]int32
 	dirs map[string][]protocol.UUID
@@ -20,11 +20,11 @@ type interner struct {
 
 const internLimit = 16 << 10
 
-func newInterner() *interner {
-	return &interner{ids: map[string][]int32{}, dirs: map[string][]protocol.UUID{}}
+func newInterner() *listInterner {
+	return &listInterner{ids: map[string][]int32{}, dirs: map[string][]protocol.UUID{}}
 }
 
-func (n *interner) list(ids []int32) []int32 {
+func (n *listInterner) list(ids []int32) []int32 {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (n *interner) list(ids []int32) []int32 {
 }
 
 // directories returns the shared copy of a list of directory ids, or nil if all the ids are zero.
-func (n *interner) directories(ids []protocol.UUID) []protocol.UUID {
+func (n *listInterner) directories(ids []protocol.UUID) []protocol.UUID {
 	if !slices.ContainsFunc(ids, func(id protocol.UUID) bool { return !id.IsZero() }) {
 		return nil
 	}

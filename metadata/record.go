@@ -7,7 +7,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // encoding.
 type Record interface {
 	recordType() RecordType
-	fields(c *codec)
+	codeFields(c *codec)
 }
 
 // RecordType is the number of a kind of record in its encoding.

@@ -37,7 +37,7 @@ func (c *codec) record(r Record) {
 	// The size precedes the payload but is not known yet. Reserve two bytes, which is what it usually takes.
 	start := len(c.buf)
 	c.buf = append(c.buf, 0, 0)
-	r.fields(c)
+	r.codeFields(c)
 	size := len(c.buf) - start - 2
 	var prefix [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(prefix[:], uint64(size))
@@ -76,7 +76,7 @@ func ParseRecord(src []byte) (r Record, rest []byte, err error) {
 	rest = c.buf[size:]
 	c.buf = c.buf[:size]
 	r = newRecords[kind]()
-	r.fields(&c)
+	r.codeFields(&c)
 	if c.failed || len(c.buf) != 0 {
 		return nil, nil, fmt.Errorf("%w of type %d", ErrCorruptRecord, kind)
 	}
@@ -156,8 +156,8 @@ func (c *codec) count(n, size int) int {
 	return int(read)
 }
 
-// number encodes or decodes an integer that is wider than one byte.
-func number[T ~int16 | ~int32 | ~int64](c *codec, v *T) {
+// codeInteger encodes or decodes an integer that is wider than one byte.
+func codeInteger[T ~int16 | ~int32 | ~int64](c *codec, v *T) {
 	if !c.reads {
 		c.buf = binary.AppendVarint(c.buf, int64(*v))
 		return
@@ -171,8 +171,8 @@ func number[T ~int16 | ~int32 | ~int64](c *codec, v *T) {
 	*v = T(read)
 }
 
-// octet encodes or decodes one byte. Decoding fails unless the byte is less than limit.
-func octet[T ~uint8 | ~int8](c *codec, v *T, limit int) {
+// codeByte encodes or decodes one byte. Decoding fails unless the byte is less than limit.
+func codeByte[T ~uint8 | ~int8](c *codec, v *T, limit int) {
 	if !c.reads {
 		c.buf = append(c.buf, byte(*v))
 	} else if b := c.take(1); b != nil && int(b[0]) < limit {
@@ -187,7 +187,7 @@ func (c *codec) bool(v *bool) {
 	if *v {
 		b = 1
 	}
-	if octet(c, &b, 2); c.reads {
+	if codeByte(c, &b, 2); c.reads {
 		*v = b == 1
 	}
 }
@@ -202,7 +202,7 @@ func (c *codec) optionalBool(v **bool) {
 	default:
 		b = 1
 	}
-	if octet(c, &b, 3); c.reads && b > 0 {
+	if codeByte(c, &b, 3); c.reads && b > 0 {
 		is := b == 2
 		*v = &is
 	}
@@ -246,7 +246,7 @@ func (c *codec) ids(v *[]int32) {
 		*v = make([]int32, n)
 	}
 	for i := range *v {
-		number(c, &(*v)[i])
+		codeInteger(c, &(*v)[i])
 	}
 }
 
@@ -271,16 +271,16 @@ func list[T any](c *codec, v *[]T, size int, field func(*T)) {
 	}
 }
 
-// optional encodes or decodes a value that may be nil.
-func optional[T any](c *codec, v **T, field func(*T)) {
+// codeOptional encodes or decodes a value that may be nil.
+func codeOptional[T any](c *codec, v **T, field func(*T)) {
 	there := *v != nil
 	if c.bool(&there); there {
-		field(made(c, v))
+		field(derefOrNew(c, v))
 	}
 }
 
-// made returns *v. When decoding, it first allocates a new value for *v to point to.
-func made[T any](c *codec, v **T) *T {
+// derefOrNew returns *v. When decoding, it first allocates a new value for *v to point to.
+func derefOrNew[T any](c *codec, v **T) *T {
 	if c.reads {
 		*v = new(T)
 	}

@@ -28,59 +28,59 @@ var newRecords = [...]func() Record{
 // anyByte is the limit for bytes whose values are not checked here.
 const anyByte = 256
 
-func (*NoOpRecord) fields(*codec) {}
+func (*NoOpRecord) codeFields(*codec) {}
 
-func (r *ClusterIDRecord) fields(c *codec) { c.string(&r.ClusterID) }
+func (r *ClusterIDRecord) codeFields(c *codec) { c.string(&r.ClusterID) }
 
-func (r *ControllerRecord) fields(c *codec) {
-	number(c, &r.ID)
-	number(c, &r.Epoch)
+func (r *ControllerRecord) codeFields(c *codec) {
+	codeInteger(c, &r.ID)
+	codeInteger(c, &r.Epoch)
 }
 
-func (r *BrokerRecord) fields(c *codec) {
-	number(c, &r.ID)
-	number(c, &r.Epoch)
+func (r *BrokerRecord) codeFields(c *codec) {
+	codeInteger(c, &r.ID)
+	codeInteger(c, &r.Epoch)
 	c.uuid(&r.Incarnation)
 	list(c, &r.Endpoints, 4, func(e *Endpoint) {
 		c.string(&e.Name)
 		c.string(&e.Host)
-		number(c, &e.Port)
-		number(c, &e.SecurityProtocol)
+		codeInteger(c, &e.Port)
+		codeInteger(c, &e.SecurityProtocol)
 	})
 	c.string(&r.Rack)
 	list(c, &r.Features, 3, func(f *FeatureRange) {
 		c.string(&f.Name)
-		number(c, &f.Min)
-		number(c, &f.Max)
+		codeInteger(c, &f.Min)
+		codeInteger(c, &f.Max)
 	})
 	c.uuids(&r.LogDirs)
 	c.bool(&r.Fenced)
 	c.bool(&r.InControlledShutdown)
 }
 
-func (r *BrokerChangeRecord) fields(c *codec) {
-	number(c, &r.ID)
-	number(c, &r.Epoch)
+func (r *BrokerChangeRecord) codeFields(c *codec) {
+	codeInteger(c, &r.ID)
+	codeInteger(c, &r.Epoch)
 	c.optionalBool(&r.Fenced)
 	c.optionalBool(&r.InControlledShutdown)
-	optional(c, &r.LogDirs, c.uuids)
+	codeOptional(c, &r.LogDirs, c.uuids)
 }
 
-func (r *RemoveBrokerRecord) fields(c *codec) {
-	number(c, &r.ID)
-	number(c, &r.Epoch)
+func (r *RemoveBrokerRecord) codeFields(c *codec) {
+	codeInteger(c, &r.ID)
+	codeInteger(c, &r.Epoch)
 }
 
-func (r *TopicRecord) fields(c *codec) {
+func (r *TopicRecord) codeFields(c *codec) {
 	c.string(&r.Name)
 	c.uuid(&r.ID)
 }
 
-func (r *RemoveTopicRecord) fields(c *codec) { c.uuid(&r.ID) }
+func (r *RemoveTopicRecord) codeFields(c *codec) { c.uuid(&r.ID) }
 
-func (r *PartitionsRecord) fields(c *codec) {
+func (r *PartitionsRecord) codeFields(c *codec) {
 	c.uuid(&r.TopicID)
-	number(c, &r.First)
+	codeInteger(c, &r.First)
 	n := c.count(len(r.Partitions), 1)
 	if c.reads {
 		// A partition can be a single byte of input but takes over a hundred bytes in memory. So do not trust the declared
@@ -92,7 +92,7 @@ func (r *PartitionsRecord) fields(c *codec) {
 		if c.reads {
 			r.Partitions = append(r.Partitions, &Partition{})
 		}
-		r.Partitions[i].fields(c, previous)
+		r.Partitions[i].codeFields(c, previous)
 		previous = r.Partitions[i]
 	}
 }
@@ -130,12 +130,12 @@ func (p *Partition) flags(previous *Partition) (flags uint8) {
 	return flags
 }
 
-func (p *Partition) fields(c *codec, previous *Partition) {
+func (p *Partition) codeFields(c *codec, previous *Partition) {
 	var flags uint8
 	if !c.reads {
 		flags = p.flags(previous)
 	}
-	octet(c, &flags, partitionFlags+1)
+	codeByte(c, &flags, partitionFlags+1)
 	has := func(flag uint8) bool { return flags&flag != 0 }
 	switch {
 	case !has(partitionSameAsPrevious):
@@ -158,16 +158,16 @@ func (p *Partition) fields(c *codec, previous *Partition) {
 	}
 	switch {
 	case !has(partitionLeaderIsFirst):
-		number(c, &p.Leader)
+		codeInteger(c, &p.Leader)
 	case len(p.Replicas) == 0:
 		c.fail()
 	case c.reads:
 		p.Leader = p.Replicas[0]
 	}
 	if !has(partitionIsNew) {
-		number(c, &p.LeaderEpoch)
-		number(c, &p.PartitionEpoch)
-		octet(c, &p.Recovery, 2)
+		codeInteger(c, &p.LeaderEpoch)
+		codeInteger(c, &p.PartitionEpoch)
+		codeByte(c, &p.Recovery, 2)
 	}
 	if has(partitionIsReassigning) {
 		c.ids(&p.Adding)
@@ -190,18 +190,18 @@ const (
 	changeFlags        = 1<<7 - 1
 )
 
-func (r *PartitionChangeRecord) fields(c *codec) {
+func (r *PartitionChangeRecord) codeFields(c *codec) {
 	c.uuid(&r.TopicID)
-	number(c, &r.Partition)
+	codeInteger(c, &r.Partition)
 	var flags uint8
 	for i, there := range []bool{r.Leader != nil, r.ISR != nil, r.Replicas != nil, r.Adding != nil, r.Removing != nil, r.Directories != nil, r.Recovery != nil} {
 		if there {
 			flags |= 1 << i
 		}
 	}
-	octet(c, &flags, changeFlags+1)
+	codeByte(c, &flags, changeFlags+1)
 	if flags&changesLeader != 0 {
-		number(c, made(c, &r.Leader))
+		codeInteger(c, derefOrNew(c, &r.Leader))
 	}
 	if flags&changesISR != 0 {
 		c.ids(&r.ISR)
@@ -210,27 +210,27 @@ func (r *PartitionChangeRecord) fields(c *codec) {
 		c.ids(&r.Replicas)
 	}
 	if flags&changesAdding != 0 {
-		c.ids(made(c, &r.Adding))
+		c.ids(derefOrNew(c, &r.Adding))
 	}
 	if flags&changesRemoving != 0 {
-		c.ids(made(c, &r.Removing))
+		c.ids(derefOrNew(c, &r.Removing))
 	}
 	if flags&changesDirectories != 0 {
 		c.uuids(&r.Directories)
 	}
 	if flags&changesRecovery != 0 {
-		octet(c, made(c, &r.Recovery), 2)
+		codeByte(c, derefOrNew(c, &r.Recovery), 2)
 	}
 }
 
-func (r *ConfigRecord) fields(c *codec) {
-	octet(c, &r.Resource.Type, anyByte)
+func (r *ConfigRecord) codeFields(c *codec) {
+	codeByte(c, &r.Resource.Type, anyByte)
 	c.string(&r.Resource.Name)
 	c.string(&r.Name)
-	optional(c, &r.Value, c.string)
+	codeOptional(c, &r.Value, c.string)
 }
 
-func (r *QuotaRecord) fields(c *codec) {
+func (r *QuotaRecord) codeFields(c *codec) {
 	for _, part := range []*QuotaName{&r.Entity.User, &r.Entity.ClientID, &r.Entity.IP} {
 		if c.bool(&part.Set); part.Set {
 			c.string(&part.Name)
@@ -242,54 +242,54 @@ func (r *QuotaRecord) fields(c *codec) {
 	}
 }
 
-func (r *ScramCredentialRecord) fields(c *codec) {
+func (r *ScramCredentialRecord) codeFields(c *codec) {
 	c.string(&r.User)
-	octet(c, &r.Mechanism, anyByte)
+	codeByte(c, &r.Mechanism, anyByte)
 	c.bytes(&r.Salt)
 	c.bytes(&r.StoredKey)
 	c.bytes(&r.ServerKey)
-	number(c, &r.Iterations)
+	codeInteger(c, &r.Iterations)
 }
 
-func (r *RemoveScramCredentialRecord) fields(c *codec) {
+func (r *RemoveScramCredentialRecord) codeFields(c *codec) {
 	c.string(&r.User)
-	octet(c, &r.Mechanism, anyByte)
+	codeByte(c, &r.Mechanism, anyByte)
 }
 
-func (r *DelegationTokenRecord) fields(c *codec) {
+func (r *DelegationTokenRecord) codeFields(c *codec) {
 	c.string(&r.ID)
 	c.string(&r.Owner)
 	c.string(&r.Requester)
 	list(c, &r.Renewers, 1, c.string)
-	number(c, &r.IssueTimestampMs)
-	number(c, &r.ExpiryTimestampMs)
-	number(c, &r.MaxTimestampMs)
+	codeInteger(c, &r.IssueTimestampMs)
+	codeInteger(c, &r.ExpiryTimestampMs)
+	codeInteger(c, &r.MaxTimestampMs)
 }
 
-func (r *RemoveDelegationTokenRecord) fields(c *codec) { c.string(&r.ID) }
+func (r *RemoveDelegationTokenRecord) codeFields(c *codec) { c.string(&r.ID) }
 
-func (r *ACLRecord) fields(c *codec) {
+func (r *ACLRecord) codeFields(c *codec) {
 	c.uuid(&r.ID)
-	octet(c, &r.ResourceType, anyByte)
-	octet(c, &r.PatternType, anyByte)
-	octet(c, &r.Operation, anyByte)
-	octet(c, &r.Permission, anyByte)
+	codeByte(c, &r.ResourceType, anyByte)
+	codeByte(c, &r.PatternType, anyByte)
+	codeByte(c, &r.Operation, anyByte)
+	codeByte(c, &r.Permission, anyByte)
 	c.string(&r.ResourceName)
 	c.string(&r.Principal)
 	c.string(&r.Host)
 }
 
-func (r *RemoveACLRecord) fields(c *codec) { c.uuid(&r.ID) }
+func (r *RemoveACLRecord) codeFields(c *codec) { c.uuid(&r.ID) }
 
-func (r *ProducerIDsRecord) fields(c *codec) {
-	number(c, &r.Broker)
-	number(c, &r.Epoch)
-	number(c, &r.Next)
+func (r *ProducerIDsRecord) codeFields(c *codec) {
+	codeInteger(c, &r.Broker)
+	codeInteger(c, &r.Epoch)
+	codeInteger(c, &r.Next)
 }
 
-func (r *FeatureRecord) fields(c *codec) {
+func (r *FeatureRecord) codeFields(c *codec) {
 	c.string(&r.Name)
-	number(c, &r.Level)
+	codeInteger(c, &r.Level)
 }
 
-func (r *RecoveryRecord) fields(c *codec) { c.uuid(&r.ID) }
+func (r *RecoveryRecord) codeFields(c *codec) { c.uuid(&r.ID) }

@@ -9,13 +9,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A table is a persistent hash table of pointers: a change copies one shard and the list of shards, and leaves the old table
+// persistentMap is a persistent hash table of pointers: a change copies one shard and the list of shards, and leaves the old table
 // as it was. Shards are open-addressed arrays of pointers, at most three quarters full, so an entry costs somewhat more than
 // eight bytes. Keys are stored in the entries themselves.
 //
 // Within one [Draft] shards are copied at most once: a shard that carries the draft's token
 // is the draft's own and is written in place.
-type table[K comparable, T any] struct {
+type persistentMap[K comparable, T any] struct {
 	kind   *tableKind[K, T]
 	shards []*tableShard[T] // the length is a power of two; nil shards are empty
 	owner  *draftToken      // the draft that may modify the shards slice in place
@@ -56,12 +56,12 @@ func hashUUID(id protocol.UUID) uint64 {
 
 func hashComparable[K comparable](k K) uint64 { return maphash.Comparable(tableSeed, k) }
 
-func newTable[K comparable, T any](key func(*T) K, hash func(K) uint64) table[K, T] {
-	return table[K, T]{kind: &tableKind[K, T]{key: key, hash: hash}}
+func newTable[K comparable, T any](key func(*T) K, hash func(K) uint64) persistentMap[K, T] {
+	return persistentMap[K, T]{kind: &tableKind[K, T]{key: key, hash: hash}}
 }
 
 // get returns the entry of key k, or nil.
-func (t *table[K, T]) get(k K) *T {
+func (t *persistentMap[K, T]) get(k K) *T {
 	if t.count == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (t *table[K, T]) get(k K) *T {
 }
 
 // all yields every entry in no order.
-func (t *table[K, T]) all() iter.Seq[*T] {
+func (t *persistentMap[K, T]) all() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		for _, shard := range t.shards {
 			if shard == nil {
@@ -95,11 +95,11 @@ func (t *table[K, T]) all() iter.Seq[*T] {
 	}
 }
 
-// put adds the entry, or replaces the entry with the same key. It modifies only memory that the draft owns, see table.own.
-func (t *table[K, T]) put(entry *T, draft *draftToken) {
+// put adds the entry, or replaces the entry with the same key. It modifies only memory that the draft owns, see persistentMap.writableShard.
+func (t *persistentMap[K, T]) put(entry *T, draft *draftToken) {
 	k := t.kind.key(entry)
 	h := t.kind.hash(k)
-	shard := t.own(h, draft)
+	shard := t.writableShard(h, draft)
 	if 4*(shard.count+1) > 3*len(shard.slots) {
 		t.growShard(shard)
 	}
@@ -117,17 +117,17 @@ func (t *table[K, T]) put(entry *T, draft *draftToken) {
 		}
 	}
 	if t.count > tableShardTarget*len(t.shards) {
-		t.split(draft)
+		t.doubleShards(draft)
 	}
 }
 
-// remove removes the entry with key k. It modifies only memory that the draft owns, see table.own.
-func (t *table[K, T]) remove(k K, draft *draftToken) {
+// remove removes the entry with key k. It modifies only memory that the draft owns, see persistentMap.writableShard.
+func (t *persistentMap[K, T]) remove(k K, draft *draftToken) {
 	if t.get(k) == nil {
 		return
 	}
 	h := t.kind.hash(k)
-	shard := t.own(h, draft)
+	shard := t.writableShard(h, draft)
 	mask := uint64(len(shard.slots) - 1)
 	i := h >> 32 & mask
 	for t.kind.key(shard.slots[i]) != k {
@@ -152,9 +152,9 @@ func (t *table[K, T]) remove(k K, draft *draftToken) {
 	t.count--
 }
 
-// own returns the shard for hash h. It copies the shard first if it does not belong to the draft, so that the draft may
+// writableShard returns the shard for hash h. It copies the shard first if it does not belong to the draft, so that the draft may
 // write to it.
-func (t *table[K, T]) own(h uint64, draft *draftToken) *tableShard[T] {
+func (t *persistentMap[K, T]) writableShard(h uint64, draft *draftToken) *tableShard[T] {
 	if len(t.shards) == 0 {
 		t.shards, t.owner = make([]*tableShard[T], 1), draft
 	}
@@ -175,18 +175,18 @@ func (t *table[K, T]) own(h uint64, draft *draftToken) *tableShard[T] {
 	return shard
 }
 
-func (t *table[K, T]) growShard(shard *tableShard[T]) {
+func (t *persistentMap[K, T]) growShard(shard *tableShard[T]) {
 	old := shard.slots
 	shard.slots = make([]*T, 2*len(old))
 	for _, entry := range old {
 		if entry != nil {
-			t.place(shard, entry)
+			t.insertNew(shard, entry)
 		}
 	}
 }
 
-// place inserts a new entry into a shard that has room for it.
-func (t *table[K, T]) place(shard *tableShard[T], entry *T) {
+// insertNew inserts a new entry into a shard that has room for it.
+func (t *persistentMap[K, T]) insertNew(shard *tableShard[T], entry *T) {
 	mask := uint64(len(shard.slots) - 1)
 	i := t.kind.hash(t.kind.key(entry)) >> 32 & mask
 	for shard.slots[i] != nil {
@@ -195,8 +195,8 @@ func (t *table[K, T]) place(shard *tableShard[T], entry *T) {
 	shard.slots[i] = entry
 }
 
-// split doubles the number of shards.
-func (t *table[K, T]) split(draft *draftToken) {
+// doubleShards doubles the number of shards.
+func (t *persistentMap[K, T]) doubleShards(draft *draftToken) {
 	old := t.shards
 	t.shards = make([]*tableShard[T], 2*len(old))
 	t.owner = draft
@@ -217,7 +217,7 @@ func (t *table[K, T]) split(draft *draftToken) {
 			if 4*(to.count+1) > 3*len(to.slots) {
 				t.growShard(to)
 			}
-			t.place(to, entry)
+			t.insertNew(to, entry)
 			to.count++
 		}
 	}

@@ -56,7 +56,7 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 	defer fault.Recover(&err)
 	c := downConverters.Get().(*downConverter)
 	defer func() {
-		c.buf.trim()
+		c.buf.dropLargeWindow()
 		if cap(c.set) > maxKeptWindow {
 			c.set = nil
 		}
@@ -105,10 +105,10 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 	if toMagic == 1 && h.TimestampType() == LogAppendTime {
 		attributes = attrTimestampType
 	}
-	if err := c.buf.begin(b, h, false); err != nil {
+	if err := c.buf.beginWalk(b, h, false); err != nil {
 		return dst, err
 	}
-	defer c.buf.end()
+	defer c.buf.endWalk()
 
 	set := c.set[:0]
 	count := 0
@@ -139,7 +139,7 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 			inner -= baseOffset
 		}
 		set = appendMessage(set, toMagic, attributes, inner, r.Timestamp, r.Key, r.Value)
-		c.buf.grown(len(set))
+		c.buf.noteSize(len(set))
 	}
 	if codec == CodecNone {
 		return dst, nil

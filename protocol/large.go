@@ -11,9 +11,9 @@ func freeMemory(batchSize int) int { return max(8<<20, 8*batchSize) }
 // A goroutine that holds a slot waits for no other resource: if it needs a slot in package compress, it takes that first.
 var largeTurns = make(chan struct{}, 2)
 
-// grown is called when the records of the current compressed batch, or the data built from them, have grown to size bytes.
+// noteSize is called when the records of the current compressed batch, or the data built from them, have grown to size bytes.
 // If that exceeds freeMemory, it waits for a slot in largeTurns, which is held until giveTurn.
-func (buf *RecordsBuffer) grown(size int) {
+func (buf *RecordsBuffer) noteSize(size int) {
 	h := &buf.reader.header
 	if !buf.turn && h.Codec() != CodecNone && size > freeMemory(h.Size()) {
 		largeTurns <- struct{}{}

@@ -102,8 +102,8 @@ func CheckCRC(b []byte) error {
 	return nil
 }
 
-// message is one legacy message, parsed.
-type message struct {
+// legacyMessage is one legacy message, parsed.
+type legacyMessage struct {
 	offset     int64
 	timestamp  int64
 	key, value []byte
@@ -112,7 +112,7 @@ type message struct {
 	attributes int8
 }
 
-func (m *message) codec() Codec { return Codec(m.attributes & attrCodecMask) }
+func (m *legacyMessage) codec() Codec { return Codec(m.attributes & attrCodecMask) }
 
 // compressCodec returns package compress's number for the message's codec. Magic 0 uses its own variant of lz4.
 func compressCodec(magic int8, codec Codec) int8 {
@@ -124,8 +124,8 @@ func compressCodec(magic int8, codec Codec) int8 {
 
 // parseMessage parses the message at the start of b. It returns io.EOF if b holds only part of a message, which is a valid
 // way for a message set to end.
-func parseMessage(b []byte) (message, error) {
-	var m message
+func parseMessage(b []byte) (legacyMessage, error) {
+	var m legacyMessage
 	if len(b) < BatchLogOverhead {
 		return m, io.EOF
 	}
@@ -211,7 +211,7 @@ func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 	free := freeMemory(wrapper.size)
 	set, err := compress.AppendDecompress(buf.window[:0], codec, wrapper.value, min(most, free))
 	if errors.Is(err, compress.ErrTooLarge) && most > free {
-		buf.grown(free + 1)
+		buf.noteSize(free + 1)
 		set, err = compress.AppendDecompress(set[:0], codec, wrapper.value, most)
 	}
 	buf.window = set[:cap(set)]

@@ -96,8 +96,8 @@ const maxKeptWindow = 1 << 20
 
 var recordsBuffers = sync.Pool{New: func() any { return new(RecordsBuffer) }}
 
-// trim drops a window that is too large to keep in the pool.
-func (buf *RecordsBuffer) trim() {
+// dropLargeWindow drops a window that is too large to keep in the pool.
+func (buf *RecordsBuffer) dropLargeWindow() {
 	if cap(buf.window) > maxKeptWindow {
 		buf.window = nil
 	}
@@ -115,15 +115,15 @@ func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) 
 	if buf == nil {
 		buf = recordsBuffers.Get().(*RecordsBuffer)
 		defer func() {
-			buf.trim()
+			buf.dropLargeWindow()
 			recordsBuffers.Put(buf)
 		}()
 	}
 	defer buf.giveTurn()
-	if err := buf.begin(b, h, false); err != nil {
+	if err := buf.beginWalk(b, h, false); err != nil {
 		return err
 	}
-	defer buf.end()
+	defer buf.endWalk()
 	for {
 		more, err := buf.next()
 		if err != nil {
@@ -145,7 +145,7 @@ func WalkRecordsUpTo(b []byte, h *RecordBatch, maxRecordBytes int, fn func(*Reco
 	buf.maxRecordBytes = maxRecordBytes
 	defer func() {
 		buf.maxRecordBytes = 0
-		buf.trim()
+		buf.dropLargeWindow()
 		recordsBuffers.Put(buf)
 	}()
 	return WalkRecords(b, h, buf, fn)
@@ -184,9 +184,9 @@ type recordReader struct {
 	legacy legacyReader     // for magic 0 and 1
 }
 
-// begin starts a walk. If skim is true, records have no value and no headers, and Key only shows whether the key is null.
+// beginWalk starts a walk. If skim is true, records have no value and no headers, and Key only shows whether the key is null.
 // Skimming never needs more memory than the window, however large a record is.
-func (buf *RecordsBuffer) begin(b []byte, h *RecordBatch, skim bool) error {
+func (buf *RecordsBuffer) beginWalk(b []byte, h *RecordBatch, skim bool) error {
 	r := &buf.reader
 	*r = recordReader{header: *h, skim: skim}
 	if h.Size() > len(b) || h.Size() < 0 {
@@ -228,8 +228,8 @@ func (buf *RecordsBuffer) maxDecompressed() int {
 	return DefaultMaxDecompressedBytes
 }
 
-// end releases the decompressor and the references that begin set up.
-func (buf *RecordsBuffer) end() {
+// endWalk releases the decompressor and the references that begin set up.
+func (buf *RecordsBuffer) endWalk() {
 	if buf.reader.source != nil {
 		buf.reader.source.Close()
 	}
@@ -346,7 +346,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 		return 0, errRecordShort
 	}
 	b = b[n:]
-	buf.place(zigzag64(timestampDelta), zigzag(offsetDelta), whole)
+	buf.resolveDeltas(zigzag64(timestampDelta), zigzag(offsetDelta), whole)
 
 	// Read the key and the value. This is varbytes, inlined twice by hand.
 	var keySize uint32
@@ -407,8 +407,8 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	return whole, nil
 }
 
-// place fills in the fields of the record that follow from its deltas and the batch header.
-func (buf *RecordsBuffer) place(timestampDelta int64, offsetDelta int32, size int) {
+// resolveDeltas fills in the fields of the record that follow from its deltas and the batch header.
+func (buf *RecordsBuffer) resolveDeltas(timestampDelta int64, offsetDelta int32, size int) {
 	h, rec := &buf.reader.header, &buf.record
 	rec.Magic = 2
 	rec.SizeBytes = int32(size)

@@ -184,10 +184,10 @@ func TestMalformedRecordsAreRefused(t *testing.T) {
 // walkAll is WalkRecords with the choice of skimming.
 func walkAll(b []byte, h *RecordBatch, buf *RecordsBuffer, skim bool, fn func(*Record)) error {
 	defer buf.giveTurn()
-	if err := buf.begin(b, h, skim); err != nil {
+	if err := buf.beginWalk(b, h, skim); err != nil {
 		return err
 	}
-	defer buf.end()
+	defer buf.endWalk()
 	for {
 		more, err := buf.next()
 		if err != nil || !more {

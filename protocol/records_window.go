@@ -10,7 +10,7 @@ import (
 
 // nextCompressed parses the next record out of the window, refilled and grown as needed.
 func (buf *RecordsBuffer) nextCompressed() error {
-	if err := buf.want(maxVarintBytes); err != nil {
+	if err := buf.ensureAvailable(maxVarintBytes); err != nil {
 		return err
 	}
 	size, n := varint(buf.reader.rest)
@@ -24,7 +24,7 @@ func (buf *RecordsBuffer) nextCompressed() error {
 	if buf.reader.skim && whole > len(buf.window) {
 		return buf.skimLarge(n, int(size))
 	}
-	if err := buf.want(whole); err != nil {
+	if err := buf.ensureAvailable(whole); err != nil {
 		return err
 	}
 	n, err := buf.parseRecord(buf.reader.rest)
@@ -35,9 +35,9 @@ func (buf *RecordsBuffer) nextCompressed() error {
 	return nil
 }
 
-// want makes at least n bytes available in the window, if the batch has that many. The window grows with the bytes
+// ensureAvailable makes at least n bytes available in the window, if the batch has that many. The window grows with the bytes
 // that are really decompressed, not with the length that a record claims.
-func (buf *RecordsBuffer) want(n int) error {
+func (buf *RecordsBuffer) ensureAvailable(n int) error {
 	r := &buf.reader
 	if len(r.rest) >= n || r.source == nil {
 		return nil
@@ -45,7 +45,7 @@ func (buf *RecordsBuffer) want(n int) error {
 	have := copy(buf.window, r.rest)
 	for have < n {
 		if have == len(buf.window) {
-			buf.grown(2 * len(buf.window))
+			buf.noteSize(2 * len(buf.window))
 			larger := make([]byte, 2*len(buf.window))
 			copy(larger, buf.window)
 			buf.window = larger
@@ -72,13 +72,13 @@ func decompressError(err error) error {
 }
 
 // skimLarge skips a record that is larger than the window. The record's length field is n bytes long, and size is its value.
-// skimLarge sets only the fields that RecordsBuffer.place sets, and whether the key is null.
+// skimLarge sets only the fields that RecordsBuffer.resolveDeltas sets, and whether the key is null.
 func (buf *RecordsBuffer) skimLarge(n, size int) error {
 	rec := &buf.record
 	buf.reader.rest = buf.reader.rest[n:]
 	left := size
 	field := func() (int32, error) {
-		if err := buf.want(maxVarintBytes); err != nil {
+		if err := buf.ensureAvailable(maxVarintBytes); err != nil {
 			return 0, err
 		}
 		v, n := varint(buf.reader.rest)
@@ -100,7 +100,7 @@ func (buf *RecordsBuffer) skimLarge(n, size int) error {
 		return buf.skip(int(n))
 	}
 
-	if err := buf.want(1 + maxVarlongBytes); err != nil {
+	if err := buf.ensureAvailable(1 + maxVarlongBytes); err != nil {
 		return err
 	}
 	if len(buf.reader.rest) < 2 {
@@ -117,7 +117,7 @@ func (buf *RecordsBuffer) skimLarge(n, size int) error {
 	if err != nil {
 		return err
 	}
-	buf.place(zigzag64(timestampDelta), offsetDelta, size)
+	buf.resolveDeltas(zigzag64(timestampDelta), offsetDelta, size)
 	rec.Key, rec.Value, rec.rawHeaders = nil, nil, nil
 	for i := range 2 {
 		length, err := field()
@@ -164,7 +164,7 @@ var notNull = []byte{}
 // skip steps over n decompressed bytes.
 func (buf *RecordsBuffer) skip(n int) error {
 	for n > 0 {
-		if err := buf.want(1); err != nil {
+		if err := buf.ensureAvailable(1); err != nil {
 			return err
 		}
 		step := min(n, len(buf.reader.rest))

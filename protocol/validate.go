@@ -26,8 +26,8 @@ type ValidateSettings struct {
 	TargetCodec          Codec // CodecProducer keeps the producer's codec
 	CodecLevel           int   // 0 is the codec's default
 	TimestampType        TimestampType
-	TimestampBeforeMaxMs int64 // message.timestamp.before.max.ms; math.MaxInt64 for no limit
-	TimestampAfterMaxMs  int64 // message.timestamp.after.max.ms
+	TimestampBeforeMaxMs int64 // legacyMessage.timestamp.before.max.ms; math.MaxInt64 for no limit
+	TimestampAfterMaxMs  int64 // legacyMessage.timestamp.after.max.ms
 	MaxMessageBytes      int32 // max.message.bytes; 0 is no limit
 	MaxRecordBytes       int32 // max.decompressed.message.bytes, for compressed batches; 0 is no limit
 	CompactedTopic       bool  // every record needs a key
@@ -122,7 +122,7 @@ func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateRes
 			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes, SkipRecords: v.SkipRecords}
 		}
 	}
-	v.finish()
+	v.releaseBuffers()
 	return err
 }
 
@@ -158,35 +158,35 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 		v.targetCodec = set.codec
 	}
 	if set.first.Magic < 2 {
-		return v.convert(records[:set.size], &set, s, r)
+		return v.convertMessageSet(records[:set.size], &set, s, r)
 	}
 	if err := checkHeader(&set.first, s); err != nil {
 		return err
 	}
 	inPlace := set.codec == v.targetCodec || set.codec == CodecNone && set.first.IsControl()
 	if !inPlace {
-		return v.rewrite(records[:set.size], &set, s, r)
+		return v.rebuildBatch(records[:set.size], &set, s, r)
 	}
 	if v.SkipRecords && !s.CompactedTopic && s.MaxRecordBytes == 0 {
 		if err := v.trustHeader(&set.first, s); err != nil {
 			return err
 		}
 	} else {
-		if err := v.walk(records, &set.first, s, false); err != nil {
+		if err := v.checkRecords(records, &set.first, s, false); err != nil {
 			return err
 		}
 		if !v.sequential && !set.first.IsControl() {
 			v.maxTimestamp, v.count = -1, 0
-			return v.rewrite(records[:set.size], &set, s, r)
+			return v.rebuildBatch(records[:set.size], &set, s, r)
 		}
 	}
-	v.patch(records[:set.size], &set.first, s, r)
+	v.assignInPlace(records[:set.size], &set.first, s, r)
 	return nil
 }
 
-// finish drops references to the batch, and memory that is unusually large.
-func (v *Validator) finish() {
-	v.buf.trim()
+// releaseBuffers drops references to the batch, and memory that is unusually large.
+func (v *Validator) releaseBuffers() {
+	v.buf.dropLargeWindow()
 	v.errs = nil
 	v.builder.dst = nil // still set if building a batch failed
 	if cap(v.builder.scratch) > maxKeptWindow {
@@ -195,7 +195,7 @@ func (v *Validator) finish() {
 	v.buf.giveTurn()
 }
 
-// trustHeader is used instead of Validator.walk if SkipRecords is set. It makes the checks that the header alone allows.
+// trustHeader is used instead of Validator.checkRecords if SkipRecords is set. It makes the checks that the header alone allows.
 func (v *Validator) trustHeader(h *RecordBatch, s *ValidateSettings) error {
 	v.count = int64(h.RecordCount)
 	v.maxTimestamp = max(h.MaxTimestamp, -1)
@@ -205,12 +205,12 @@ func (v *Validator) trustHeader(h *RecordBatch, s *ValidateSettings) error {
 	return nil
 }
 
-// walk checks every record of the batch at the start of b. If build is true, it also adds each record to v.builder.
-func (v *Validator) walk(b []byte, h *RecordBatch, s *ValidateSettings, build bool) error {
-	if err := v.buf.begin(b, h, !build); err != nil {
+// checkRecords checks every record of the batch at the start of b. If build is true, it also adds each record to v.builder.
+func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, build bool) error {
+	if err := v.buf.beginWalk(b, h, !build); err != nil {
 		return recordsError(err, s)
 	}
-	defer v.buf.end()
+	defer v.buf.endWalk()
 	v.buf.reader.legacy.checkCRC = true
 	r := &v.buf.record
 	for index := int32(0); ; index++ {
@@ -249,7 +249,7 @@ func (v *Validator) walk(b []byte, h *RecordBatch, s *ValidateSettings, build bo
 			if err := v.builder.AppendWalked(v.builder.lastOffset+1, r); err != nil {
 				return recordsError(err, s)
 			}
-			v.buf.grown(v.builder.Size())
+			v.buf.noteSize(v.builder.Size())
 		}
 	}
 	return v.errs.err()
@@ -272,8 +272,8 @@ func checkTimestamp(h *RecordBatch, timestamp, offset int64, s *ValidateSettings
 	return None, ""
 }
 
-// patch assigns offset, epoch and timestamp in the batch b itself.
-func (v *Validator) patch(b []byte, h *RecordBatch, s *ValidateSettings, r *ValidateResult) {
+// assignInPlace assigns offset, epoch and timestamp in the batch b itself.
+func (v *Validator) assignInPlace(b []byte, h *RecordBatch, s *ValidateSettings, r *ValidateResult) {
 	maxTimestamp := v.maxTimestamp
 	if s.TimestampType == LogAppendTime {
 		maxTimestamp = s.NowMs
@@ -297,9 +297,9 @@ func (v *Validator) result(b []byte, h *RecordBatch, s *ValidateSettings, r *Val
 	r.Assign(s.FirstOffset, s.LeaderEpoch)
 }
 
-// rewrite validates a magic 2 batch and builds a new batch from its records, with the target codec and consecutive
+// rebuildBatch validates a magic 2 batch and builds a new batch from its records, with the target codec and consecutive
 // offsets.
-func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *ValidateResult) error {
+func (v *Validator) rebuildBatch(b []byte, set *batchSet, s *ValidateSettings, r *ValidateResult) error {
 	h := &set.first
 	opts := v.options(s)
 	opts.Transactional = h.IsTransactional()
@@ -309,18 +309,18 @@ func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *Val
 		opts.Producer = &v.producer
 	}
 	v.builder.Reset(v.out[:0], opts)
-	if err := v.walk(b, h, s, true); err != nil {
+	if err := v.checkRecords(b, h, s, true); err != nil {
 		return err
 	}
 	if h.HasProducerID() && h.ProducerEpoch < 0 {
 		return Errorf(ErrUnknownServerError, "Invalid negative producer epoch")
 	}
-	return v.rebuilt(s, r)
+	return v.rebuiltResult(s, r)
 }
 
-// convert validates a message set of magic 0 or 1 and builds one batch of all its
+// convertMessageSet validates a message set of magic 0 or 1 and builds one batch of all its
 // records.
-func (v *Validator) convert(set []byte, head *batchSet, s *ValidateSettings, r *ValidateResult) error {
+func (v *Validator) convertMessageSet(set []byte, head *batchSet, s *ValidateSettings, r *ValidateResult) error {
 	v.builder.Reset(v.out[:0], v.options(s))
 	for len(set) > 0 {
 		h, rest, err := nextBatch(set)
@@ -332,12 +332,12 @@ func (v *Validator) convert(set []byte, head *batchSet, s *ValidateSettings, r *
 				"Batch magic %d is not the same as the first batch's magic byte %d in topic partition %v",
 				h.Magic, head.first.Magic, s.Partition)
 		}
-		if err := v.walk(set, &h, s, true); err != nil {
+		if err := v.checkRecords(set, &h, s, true); err != nil {
 			return err
 		}
 		set = rest
 	}
-	return v.rebuilt(s, r)
+	return v.rebuiltResult(s, r)
 }
 
 func (v *Validator) options(s *ValidateSettings) BatchOptions {
@@ -351,7 +351,7 @@ func (v *Validator) options(s *ValidateSettings) BatchOptions {
 	}
 }
 
-func (v *Validator) rebuilt(s *ValidateSettings, r *ValidateResult) error {
+func (v *Validator) rebuiltResult(s *ValidateSettings, r *ValidateResult) error {
 	b, err := v.builder.Finish()
 	v.out = b[:0]
 	if cap(b) > maxKeptWindow {

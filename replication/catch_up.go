@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Limits of a [pace].
+// Limits of a [catchUpPacer].
 const (
 	smallestStep = 256 << 10            // bytes
 	shortestGoal = 2 * time.Millisecond // for the duration of a step
@@ -13,7 +13,7 @@ const (
 	paceWindow   = time.Second          // over which the gain on the leader is measured
 )
 
-// pace spreads the work of a catch-up fetcher, so that clients of both brokers hardly notice it. It does no I/O.
+// catchUpPacer spreads the work of a catch-up fetcher, so that clients of both brokers hardly notice it. It does no I/O.
 //
 // A step is one fetch and the appends of its records. A response of 10 MiB occupies a processor and the network for many
 // milliseconds, and the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each for
@@ -22,7 +22,7 @@ const (
 //
 // Producers may write so fast that a paced replica would never catch up. While they write more than a third of what the
 // fetcher copies, it runs at full speed.
-type pace struct {
+type catchUpPacer struct {
 	step    int64         // bytes to ask for; 0 means smallestStep
 	fastest time.Duration // of all steps
 	restDue time.Duration // rest that is due; negative after a timer that fired late
@@ -33,14 +33,14 @@ type pace struct {
 }
 
 // maxBytes returns the size of the next step, which is at most limit.
-func (p *pace) maxBytes(limit int32) int32 {
+func (p *catchUpPacer) maxBytes(limit int32) int32 {
 	p.step = min(max(p.step, smallestStep), int64(limit))
 	return int32(p.step)
 }
 
 // count adds the offsets that a response has brought for a partition, and those by which the leader's high watermark has
 // grown since the response before.
-func (p *pace) count(copied, written int64, now time.Time) {
+func (p *catchUpPacer) count(copied, written int64, now time.Time) {
 	p.copied, p.written = p.copied+copied, p.written+written
 	if now.Sub(p.began) >= paceWindow {
 		p.isOutpaced = 3*p.written > p.copied
@@ -48,8 +48,8 @@ func (p *pace) count(copied, written int64, now time.Time) {
 	}
 }
 
-// stepped notes a step, and returns how long to rest now. The caller reports the real length of that rest to rested.
-func (p *pace) stepped(bytes int64, took time.Duration) (rest time.Duration) {
+// noteStep notes a step, and returns how long to rest now. The caller reports the real length of that rest to rested.
+func (p *catchUpPacer) noteStep(bytes int64, took time.Duration) (rest time.Duration) {
 	if bytes == 0 {
 		return 0 // the fetch waited for records
 	}
@@ -69,7 +69,9 @@ func (p *pace) stepped(bytes int64, took time.Duration) (rest time.Duration) {
 	return p.restDue
 }
 
-func (p *pace) rested(took time.Duration) { p.restDue = max(p.restDue-took, -time.Millisecond) }
+func (p *catchUpPacer) noteRest(took time.Duration) {
+	p.restDue = max(p.restDue-took, -time.Millisecond)
+}
 
 // isPaced reports whether the fetcher's next step follows its pace. It does not while the fetcher copies a partition that
 // refuses producers with acks=all for lack of in-sync replicas.
@@ -81,15 +83,15 @@ func (f *fetcher) isPaced(now time.Time) bool {
 // rest pauses after a paced step, which began at the given time.
 func (f *fetcher) rest(ctx context.Context, began time.Time) {
 	now := f.manager.opts.Now()
-	if rest := f.pace.stepped(f.stepBytes, now.Sub(began)); rest > 0 {
+	if rest := f.pace.noteStep(f.stepBytes, now.Sub(began)); rest > 0 {
 		f.pause(ctx, now.Add(rest))
-		f.pace.rested(f.manager.opts.Now().Sub(now))
+		f.pace.noteRest(f.manager.opts.Now().Sub(now))
 	}
 }
 
 // noteCaughtUp is called after the records of a response were appended to a partition of a catch-up fetcher. copied and
-// written are as for pace.count.
-func (f *fetcher) noteCaughtUp(p *followed, bytes, copied, written int64) {
+// written are as for catchUpPacer.count.
+func (f *fetcher) noteCaughtUp(p *followedPartition, bytes, copied, written int64) {
 	now := f.manager.opts.Now()
 	f.stepBytes += bytes
 	f.pace.count(copied, written, now)

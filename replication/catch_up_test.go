@@ -10,15 +10,15 @@ import (
 func pacedShare(roundTrip time.Duration, rate float64) (step int32, share float64) {
 	const limit = 10 << 20
 	takes := func(bytes int32) time.Duration { return roundTrip + time.Duration(float64(bytes)/rate*1e9) }
-	var p pace
+	var p catchUpPacer
 	var bytes float64
 	var elapsed time.Duration
 	for range 1000 {
 		step = p.maxBytes(limit)
 		bytes, elapsed = bytes+float64(step), elapsed+takes(step)
-		if rest := p.stepped(int64(step), takes(step)); rest > 0 {
+		if rest := p.noteStep(int64(step), takes(step)); rest > 0 {
 			rest += time.Millisecond / 2 // timers are late
-			p.rested(rest)
+			p.noteRest(rest)
 			elapsed += rest
 		}
 	}
@@ -41,7 +41,7 @@ func TestPaceKeepsMuchOfTheRateOfAnyLink(t *testing.T) {
 }
 
 func TestPaceRespectsASmallResponseLimit(t *testing.T) {
-	var p pace
+	var p catchUpPacer
 	if got := p.maxBytes(1000); got != 1000 {
 		t.Fatalf("a step of %d bytes", got)
 	}

@@ -21,8 +21,8 @@ type commitWaiter struct {
 	done   func(error)
 }
 
-// begin starts a new leader epoch and returns the writers that were still waiting in the previous one.
-func (c *commitList) begin(leaderEpoch int32) []commitWaiter {
+// beginEpoch starts a new leader epoch and returns the writers that were still waiting in the previous one.
+func (c *commitList) beginEpoch(leaderEpoch int32) []commitWaiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	waiting := c.waiting
@@ -60,9 +60,9 @@ func (c *commitList) noteGaveUp() {
 	c.count.Store(int32(len(c.waiting)))
 }
 
-// reached completes the writers that wait for highWatermark or a lower offset. The argument leaderEpoch is the epoch in
+// completeUpTo completes the writers that wait for highWatermark or a lower offset. The argument leaderEpoch is the epoch in
 // which the high watermark was raised. If that epoch has ended, the call does nothing.
-func (c *commitList) reached(leaderEpoch int32, highWatermark int64) {
+func (c *commitList) completeUpTo(leaderEpoch int32, highWatermark int64) {
 	if c.count.Load() == 0 {
 		return
 	}

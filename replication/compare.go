@@ -27,7 +27,7 @@ func (p *Partition) comparesFrom() int64 {
 
 // takeFetched appends the records of a fetch response. If the log is still being compared with the leader's, it compares
 // them first.
-func (f *fetcher) takeFetched(ctx context.Context, p *followed, answer *kmsg.FetchResponseTopicPartition) (err, connErr error) {
+func (f *fetcher) takeFetched(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (err, connErr error) {
 	if p.compared < 0 {
 		return p.appendFetched(p.leaderEpoch, answer), nil
 	}
@@ -63,7 +63,7 @@ func (f *fetcher) takeFetched(ctx context.Context, p *followed, answer *kmsg.Fet
 // response without records. Such a response proves nothing by itself, because the leader also sends one if other
 // partitions filled the response or if it is throttling this follower. The high watermark in the response is no proof
 // either, because a new leader may have an older high watermark than this follower.
-func (f *fetcher) isAtEnd(ctx context.Context, p *followed, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
+func (f *fetcher) isAtEnd(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
 	if answer.HighWatermark > p.compared {
 		return false, nil, nil
 	}

@@ -29,7 +29,7 @@ func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 //
 // Apache Kafka's controller on ZooKeeper does not tell a follower that it has joined the ISR. With "auto", such a follower
 // goes on syncing until its next command.
-func (p *followed) mustSyncBeforeFetch(l *log.Log) bool {
+func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 	if l.DurableOffset() >= l.LogEndOffset() {
 		return false
 	}

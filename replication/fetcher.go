@@ -33,24 +33,24 @@ type fetcher struct {
 	// The fields below are used only by the fetcher's goroutine.
 	conn       LeaderConnection
 	session    followSession
-	partitions map[*Partition]*followed
-	byKey      map[followKey]*followed
-	dirty      map[*followed]struct{} // partitions whose state may have changed since the last request
-	delayed    map[*followed]struct{} // partitions that are left out of fetches until their notBefore time
-	startsSeen time.Time              // when noticeLogStarts last checked all partitions
-	logsFailed int64                  // value of log.Manager.Failures at the last check by noticeFailures
-	failures   int                    // consecutive failures of the connection
-	byNames    bool                   // the leader does not support topic ids in Fetch
+	partitions map[*Partition]*followedPartition
+	byKey      map[followKey]*followedPartition
+	dirty      map[*followedPartition]struct{} // partitions whose state may have changed since the last request
+	delayed    map[*followedPartition]struct{} // partitions that are left out of fetches until their notBefore time
+	startsSeen time.Time                       // when noticeLogStarts last checked all partitions
+	logsFailed int64                           // value of log.Manager.Failures at the last check by noticeFailures
+	failures   int                             // consecutive failures of the connection
+	byNames    bool                            // the leader does not support topic ids in Fetch
 
 	// Only a catch-up fetcher uses these.
-	pace        pace
+	pace        catchUpPacer
 	paced       bool      // the request under way follows the pace
 	stepBytes   int64     // of records in the last response
 	urgentUntil time.Time // see isPaced
 }
 
-// followed is the fetcher's state for one partition that it replicates.
-type followed struct {
+// followedPartition is the fetcher's state for one partition that it replicates.
+type followedPartition struct {
 	*Partition
 	leaderEpoch   int32
 	logStart      int64 // the log start offset last sent to the leader
@@ -69,13 +69,13 @@ type followed struct {
 
 func newFetcher(m *Manager, source Source) *fetcher {
 	return &fetcher{
-		manager: m, source: source, wake: make(chan struct{}, 1), changes: map[*Partition]int32{}, partitions: map[*Partition]*followed{},
-		byKey: map[followKey]*followed{}, dirty: map[*followed]struct{}{}, delayed: map[*followed]struct{}{},
+		manager: m, source: source, wake: make(chan struct{}, 1), changes: map[*Partition]int32{}, partitions: map[*Partition]*followedPartition{},
+		byKey: map[followKey]*followedPartition{}, dirty: map[*followedPartition]struct{}{}, delayed: map[*followedPartition]struct{}{},
 	}
 }
 
-// change starts following a partition in a leader epoch, or stops it if the epoch is noLeader.
-func (f *fetcher) change(p *Partition, leaderEpoch int32) {
+// setFollowed starts following a partition in a leader epoch, or stops it if the epoch is noLeader.
+func (f *fetcher) setFollowed(p *Partition, leaderEpoch int32) {
 	f.mu.Lock()
 	f.changes[p] = leaderEpoch
 	f.mu.Unlock()
@@ -97,10 +97,10 @@ func (f *fetcher) run(ctx context.Context) {
 		began := f.manager.opts.Now()
 		response, err := f.send(ctx, request)
 		if err == nil {
-			err = f.answered(ctx, response)
+			err = f.handleResponse(ctx, response)
 		}
 		if err != nil && ctx.Err() == nil {
-			f.pause(ctx, f.failed(err))
+			f.pause(ctx, f.disconnectAndBackOff(err))
 		} else if f.paced {
 			f.rest(ctx, began)
 		}
@@ -151,8 +151,8 @@ func (f *fetcher) awaitSynced() {
 	}
 }
 
-// failed closes the connection after an error and returns the time at which to retry.
-func (f *fetcher) failed(err error) (until time.Time) {
+// disconnectAndBackOff closes the connection after an error and returns the time at which to retry.
+func (f *fetcher) disconnectAndBackOff(err error) (until time.Time) {
 	f.disconnect()
 	f.failures++
 	if isReported(f.failures) {
@@ -201,7 +201,7 @@ func (f *fetcher) beginSession() {
 	for p := range f.partitions {
 		usesIDs = usesIDs && !p.TopicID.IsZero()
 	}
-	f.session.begin(usesIDs)
+	f.session.restart(usesIDs)
 	clear(f.byKey)
 	for _, p := range f.partitions {
 		f.byKey[f.session.keyOf(p.Partition)] = p
@@ -225,14 +225,14 @@ func (f *fetcher) takeChanges() {
 		case leaderEpoch == noLeader:
 			continue
 		case now == nil:
-			now = &followed{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
+			now = &followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
 			f.partitions[p] = now
 			if f.session.usesIDs && p.TopicID.IsZero() {
 				f.beginSession()
 			}
 			f.byKey[f.session.keyOf(p)] = now
 		case now.leaderEpoch != leaderEpoch:
-			*now = followed{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
+			*now = followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
 		}
 		f.dirty[now] = struct{}{}
 	}
@@ -326,7 +326,7 @@ func (f *fetcher) noticeFailures() {
 	}
 }
 
-func (f *fetcher) stateOf(p *followed, now time.Time) fetchState {
+func (f *fetcher) stateOf(p *followedPartition, now time.Time) fetchState {
 	s := fetchState{topic: p.Topic, topicID: p.TopicID}
 	l, err := p.Log()
 	if err != nil || p.fenced || p.notBefore.After(now) {
@@ -389,21 +389,21 @@ func (f *fetcher) connect(ctx context.Context) error {
 	return err
 }
 
-// answered processes a fetch response. After an error the connection must be closed.
-func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) error {
+// handleResponse processes a fetch response. After an error the connection must be closed.
+func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchResponse) error {
 	f.failures = 0
 	if f.byNames && f.session.usesIDs {
-		f.session.answered(response) // discard the response: it has topic names, but the session uses ids
+		f.session.handleResponse(response) // discard the response: it has topic names, but the session uses ids
 		f.beginSession()
 		return nil
 	}
-	if !f.session.answered(response) {
+	if !f.session.handleResponse(response) {
 		if code := protocol.ErrorCode(response.ErrorCode); code != protocol.ErrFetchSessionIDNotFound && code != protocol.ErrInvalidFetchSessionEpoch {
 			return code
 		}
 		return nil
 	}
-	var misplaced []*followed
+	var misplaced []*followedPartition
 	for i := range response.Topics {
 		topic := &response.Topics[i]
 		key := followKey{name: topic.Topic}
@@ -414,7 +414,7 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 			key.partition = topic.Partitions[j].Partition
 			if p := f.byKey[key]; p != nil {
 				f.dirty[p] = struct{}{}
-				if err := f.take(ctx, p, &topic.Partitions[j]); err != nil {
+				if err := f.handlePartition(ctx, p, &topic.Partitions[j]); err != nil {
 					return err
 				}
 				if p.failures == 0 && !p.fenced && f.isMisplaced(p, &topic.Partitions[j]) {
@@ -432,8 +432,8 @@ func (f *fetcher) answered(ctx context.Context, response *kmsg.FetchResponse) er
 	return nil
 }
 
-// take processes the response for one partition. After an error the connection must be closed.
-func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchResponseTopicPartition) error {
+// handlePartition processes the response for one partition. After an error the connection must be closed.
+func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) error {
 	var err error
 	switch code := protocol.ErrorCode(answer.ErrorCode); {
 	case code == protocol.ErrOffsetOutOfRange:
@@ -474,7 +474,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 	case errors.Is(err, log.ErrStaleLeaderEpoch):
 		p.fenced = true // a newer command began another leader epoch; takeChanges will apply it
 	default:
-		f.session.refused(f.session.keyOf(p.Partition))
+		f.session.resendPartition(f.session.keyOf(p.Partition))
 		p.failures++
 		p.notBefore = f.manager.opts.Now().Add(f.backoff(p.failures))
 		f.delayed[p] = struct{}{}
@@ -489,7 +489,7 @@ func (f *fetcher) take(ctx context.Context, p *followed, answer *kmsg.FetchRespo
 // findOffset handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,
 // it truncates its log. If the leader has already deleted the records that the follower needs next, the follower restarts
 // its log at the leader's log start offset.
-func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr error) {
+func (f *fetcher) findOffset(ctx context.Context, p *followedPartition) (err, connErr error) {
 	l, err := p.Log()
 	if err != nil {
 		return err, nil
@@ -522,7 +522,7 @@ func (f *fetcher) findOffset(ctx context.Context, p *followed) (err, connErr err
 // leader epoch of the follower's last record: Apache Kafka keeps no epochs for topics in old message formats. After three
 // such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
 // then compared with the leader's, starting at the high watermark.
-func (f *fetcher) doWithoutEpochs(p *followed) error {
+func (f *fetcher) doWithoutEpochs(p *followedPartition) error {
 	if p.inRangeErrors++; p.inRangeErrors < 3 || p.noEpochs {
 		return nil // retry first: the leader's log may have grown since the error
 	}
@@ -533,7 +533,7 @@ func (f *fetcher) doWithoutEpochs(p *followed) error {
 	return nil
 }
 
-func (f *fetcher) listOffset(ctx context.Context, p *followed, timestamp int64) (offset int64, err, connErr error) {
+func (f *fetcher) listOffset(ctx context.Context, p *followedPartition, timestamp int64) (offset int64, err, connErr error) {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version, r.ReplicaID = 7, f.manager.opts.BrokerID
 	topic := kmsg.NewListOffsetsRequestTopic()

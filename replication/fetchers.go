@@ -22,7 +22,7 @@ type Source struct {
 	CatchUp bool  // it is the fetcher for replicas that lack committed records
 }
 
-// fetchers replicates the partitions that this broker follows. Each fetcher is a goroutine with a connection.
+// fetcherSet replicates the partitions that this broker follows. Each fetcher is a goroutine with a connection.
 //
 // A leader broker has a main fetcher and, once it is needed, a catch-up fetcher. A partition begins in the main one. If it
 // still lacks committed records after a response, it passes to the catch-up fetcher, and it returns when it has them all.
@@ -31,7 +31,7 @@ type Source struct {
 // Invariant: within a leader epoch, a partition changes its fetcher only by transfer, which the fetcher that has it calls
 // between two requests. So two fetchers never have requests for a partition under way in the same epoch. The log refuses
 // what a fetcher of an earlier epoch appends or truncates.
-type fetchers struct {
+type fetcherSet struct {
 	manager *Manager
 	ctx     context.Context // cancelling it stops all fetchers
 	wg      sync.WaitGroup
@@ -50,13 +50,13 @@ type assignment struct {
 	returned bool
 }
 
-func newFetchers(ctx context.Context, m *Manager) *fetchers {
-	return &fetchers{manager: m, ctx: ctx, bySource: map[Source]*fetcher{}, following: map[*Partition]assignment{}}
+func newFetchers(ctx context.Context, m *Manager) *fetcherSet {
+	return &fetcherSet{manager: m, ctx: ctx, bySource: map[Source]*fetcher{}, following: map[*Partition]assignment{}}
 }
 
 // follow assigns a partition to a fetcher for its current leader. It stops fetching the partition if there is no leader,
 // if this broker is the leader, or if the partition has no log here.
-func (fs *fetchers) follow(p *Partition) {
+func (fs *fetcherSet) follow(p *Partition) {
 	role := p.Role()
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -68,18 +68,18 @@ func (fs *fetchers) follow(p *Partition) {
 		}
 	}
 	if before.fetcher != nil && before.fetcher != next {
-		before.fetcher.change(p, noLeader)
+		before.fetcher.setFollowed(p, noLeader)
 		delete(fs.following, p)
 	}
 	if next != nil {
 		fs.following[p] = assignment{next, role.LeaderEpoch, before.returned && before.leaderEpoch == role.LeaderEpoch}
-		next.change(p, role.LeaderEpoch)
+		next.setFollowed(p, role.LeaderEpoch)
 	}
 }
 
 // transfer gives a partition to the other fetcher of the same leader. Only the goroutine of from calls it, after it has processed a
 // response and before it takes its changes for the next request. It does nothing if a command has overtaken that response.
-func (fs *fetchers) transfer(from *fetcher, p *Partition, leaderEpoch int32) {
+func (fs *fetcherSet) transfer(from *fetcher, p *Partition, leaderEpoch int32) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if now := fs.following[p]; now.fetcher != from || now.leaderEpoch != leaderEpoch || now.returned {
@@ -87,12 +87,12 @@ func (fs *fetchers) transfer(from *fetcher, p *Partition, leaderEpoch int32) {
 	}
 	to := fs.fetcherLocked(Source{Broker: from.source.Broker, CatchUp: !from.source.CatchUp})
 	fs.following[p] = assignment{to, leaderEpoch, from.source.CatchUp}
-	from.change(p, noLeader)
-	to.change(p, leaderEpoch)
+	from.setFollowed(p, noLeader)
+	to.setFollowed(p, leaderEpoch)
 }
 
 // fetcherLocked returns a fetcher, and starts it if it is new.
-func (fs *fetchers) fetcherLocked(source Source) *fetcher {
+func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 	f := fs.bySource[source]
 	if f == nil {
 		f = newFetcher(fs.manager, source)
@@ -107,7 +107,7 @@ func (fs *fetchers) fetcherLocked(source Source) *fetcher {
 // isMisplaced reports whether a partition belongs in the other fetcher of its leader, given the answer that it has just
 // processed without an error. A partition stays while the fetcher has state about its missing epochs, and after
 // OFFSET_OUT_OF_RANGE, which comes without a high watermark.
-func (f *fetcher) isMisplaced(p *followed, answer *kmsg.FetchResponseTopicPartition) bool {
+func (f *fetcher) isMisplaced(p *followedPartition, answer *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
 	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || p.noEpochs && !f.source.CatchUp {
 		return false

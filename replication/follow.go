@@ -56,10 +56,10 @@ func (p *Partition) followedHighWatermark(l *log.Log, highWatermark, lastStable 
 	if p.waiters.count.Load() == 0 {
 		return
 	}
-	var g growth
+	var g readableGrowth
 	g[log.UpToHighWatermark] = min(l.BytesFrom(highWatermark, log.UpToHighWatermark), wakeAll)
 	g[log.UpToLastStable] = min(l.BytesFrom(lastStable, log.UpToLastStable), wakeAll)
-	p.waiters.grown(g)
+	p.waiters.notifyGrowth(g)
 }
 
 // changeFollowed calls change with the partition's log. The log cannot be replaced during the call.

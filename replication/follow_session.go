@@ -52,8 +52,8 @@ const (
 // isNew reports whether the next request begins a session, and must name every partition.
 func (s *followSession) isNew() bool { return s.epoch == 0 }
 
-// begin starts a new session with the next request. The leader closes the old one.
-func (s *followSession) begin(usesIDs bool) {
+// restart starts a new session with the next request. The leader closes the old one.
+func (s *followSession) restart(usesIDs bool) {
 	s.epoch, s.usesIDs, s.known = 0, usesIDs, map[followKey]fetchState{}
 }
 
@@ -103,18 +103,18 @@ func (s *followSession) request(states map[followKey]fetchState) *kmsg.FetchRequ
 	return r
 }
 
-// refused makes the next fetch include a partition that got an error, even if its state has not changed. Otherwise the
+// resendPartition makes the next fetch include a partition that got an error, even if its state has not changed. Otherwise the
 // leader might keep skipping the partition.
-func (s *followSession) refused(key followKey) {
+func (s *followSession) resendPartition(key followKey) {
 	if state, ok := s.known[key]; ok {
 		state.offset = -1
 		s.known[key] = state
 	}
 }
 
-// answered processes a response. It reports false if the leader has ended the session; the next request then begins
+// handleResponse processes a response. It reports false if the leader has ended the session; the next request then begins
 // another.
-func (s *followSession) answered(r *kmsg.FetchResponse) bool {
+func (s *followSession) handleResponse(r *kmsg.FetchResponse) bool {
 	if r.ErrorCode != 0 {
 		if protocol.ErrorCode(r.ErrorCode) == protocol.ErrFetchSessionIDNotFound {
 			s.id = 0

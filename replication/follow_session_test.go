@@ -11,21 +11,21 @@ import (
 // on the follower's side.
 func TestRefusedPartitionIsNamedAgain(t *testing.T) {
 	var s followSession
-	s.begin(true)
+	s.restart(true)
 	key := followKey{id: protocol.UUID{1}}
 	states := map[followKey]fetchState{key: {topicID: key.id, maxBytes: 1}}
 	if r := s.request(states); len(r.Topics) != 1 {
 		t.Fatalf("%d topics", len(r.Topics))
 	}
-	s.answered(&kmsg.FetchResponse{SessionID: 1})
+	s.handleResponse(&kmsg.FetchResponse{SessionID: 1})
 	if r := s.request(states); len(r.Topics) != 0 {
 		t.Fatalf("%d topics though nothing has changed", len(r.Topics))
 	}
-	s.refused(key)
+	s.resendPartition(key)
 	if r := s.request(states); len(r.Topics) != 1 {
 		t.Errorf("%d topics after a refusal", len(r.Topics))
 	}
-	s.refused(key)
+	s.resendPartition(key)
 	if r := s.request(map[followKey]fetchState{key: {topicID: key.id, isNotFetched: true}}); len(r.ForgottenTopics) != 1 {
 		t.Errorf("%d topics leave the session", len(r.ForgottenTopics))
 	}

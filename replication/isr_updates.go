@@ -38,14 +38,14 @@ func (m *Manager) ISRChanges() (shrinks, expands int64) {
 
 type isrUpdate struct {
 	leaderEpoch int32
-	proposal    *proposal
+	proposal    *isrProposal
 }
 
 func newISRUpdates(m *Manager) *isrUpdates {
 	return &isrUpdates{manager: m, wake: make(chan struct{}, 1), pending: map[*Partition]isrUpdate{}}
 }
 
-func (u *isrUpdates) request(p *Partition, leaderEpoch int32, isrChange *proposal) {
+func (u *isrUpdates) request(p *Partition, leaderEpoch int32, isrChange *isrProposal) {
 	u.mu.Lock()
 	u.pending[p] = isrUpdate{leaderEpoch, isrChange}
 	u.mu.Unlock()

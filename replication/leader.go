@@ -91,8 +91,8 @@ const (
 	minInSyncChanged                   // min.insync.replicas has changed
 )
 
-// proposal is an ISR change that a leader requests from the controller.
-type proposal struct {
+// isrProposal is an ISR change that a leader requests from the controller.
+type isrProposal struct {
 	partitionEpoch int32 // partition epoch of the state on which the proposal is based
 	isr            []int32
 	brokerEpochs   []int64 // broker epoch of each member of isr, -1 if unknown
@@ -112,7 +112,7 @@ func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Dur
 }
 
 // step processes an event. It returns the high watermark and, if the ISR should change, a proposal for the controller.
-func (l *leader) step(e event) (highWatermark int64, isrChange *proposal) {
+func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 	for i := range l.followers {
 		if f := &l.followers[i]; e.logEnd > l.logEnd && f.provenOffset == l.logEnd {
 			f.caughtUpAt = e.now // the follower had the whole log until now, however old its last fetch
@@ -255,7 +255,7 @@ func (l *leader) advanceHighWatermark(now time.Time) {
 
 // expandISR proposes to add a follower to the ISR, if it has kept up. It must have everything below the high watermark, and
 // everything from before this leader epoch.
-func (l *leader) expandISR(f *follower, now time.Time) *proposal {
+func (l *leader) expandISR(f *follower, now time.Time) *isrProposal {
 	if l.proposed != nil || slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) || !l.hasKeptUp(f, now) ||
 		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart || !l.eligible(f.broker, f.epoch) {
 		return nil
@@ -265,7 +265,7 @@ func (l *leader) expandISR(f *follower, now time.Time) *proposal {
 
 // removeAfterDataLoss proposes to remove an in-sync follower that lacks committed records, which means that it has lost data on its
 // disk. If that follower became leader, all replicas would lose those records.
-func (l *leader) removeAfterDataLoss(f *follower, now time.Time) *proposal {
+func (l *leader) removeAfterDataLoss(f *follower, now time.Time) *isrProposal {
 	if l.proposed != nil || f.provenOffset >= l.highWatermark || !slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) {
 		return nil
 	}
@@ -273,7 +273,7 @@ func (l *leader) removeAfterDataLoss(f *follower, now time.Time) *proposal {
 }
 
 // shrinkISR proposes to remove followers from the ISR that have not kept up or whose process has ended.
-func (l *leader) shrinkISR(now time.Time) *proposal {
+func (l *leader) shrinkISR(now time.Time) *isrProposal {
 	if l.proposed != nil || len(l.isr) < 2 || now.Before(l.proposeFrom) {
 		return nil
 	}
@@ -293,9 +293,9 @@ func (l *leader) shrinkISR(now time.Time) *proposal {
 	return l.propose(isr)
 }
 
-func (l *leader) propose(isr []int32) *proposal {
+func (l *leader) propose(isr []int32) *isrProposal {
 	l.proposed = isr
-	p := &proposal{partitionEpoch: l.partitionEpoch, isr: isr, brokerEpochs: make([]int64, len(isr)), isExpansion: len(isr) > len(l.isr)}
+	p := &isrProposal{partitionEpoch: l.partitionEpoch, isr: isr, brokerEpochs: make([]int64, len(isr)), isExpansion: len(isr) > len(l.isr)}
 	for i, broker := range isr {
 		p.brokerEpochs[i] = -1
 		if f := l.follower(broker); f != nil {

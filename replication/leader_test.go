@@ -225,8 +225,8 @@ type replicaWorld struct {
 	epoch   int32    // of the partition
 	minimum int
 
-	requests []*proposal // on their way to the controller
-	answers  []event     // on their way to the leader
+	requests []*isrProposal // on their way to the controller
+	answers  []event        // on their way to the leader
 }
 
 func newReplicaWorld(t *testing.T, seed uint64) *replicaWorld {

@@ -93,7 +93,7 @@ func (o *Options) setDefaults() {
 type Manager struct {
 	opts     Options
 	isrs     *isrUpdates
-	fetchers *fetchers
+	fetchers *fetcherSet
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
@@ -130,12 +130,12 @@ func NewManager(opts Options) *Manager {
 		return m
 	}
 	m.wg.Go(func() { m.isrs.run(ctx) })
-	m.wg.Go(func() { m.tick(ctx) })
+	m.wg.Go(func() { m.tickLoop(ctx) })
 	return m
 }
 
-// tick calls RunTick periodically, so that lagging followers are removed from the ISR.
-func (m *Manager) tick(ctx context.Context) {
+// tickLoop calls RunTick periodically, so that lagging followers are removed from the ISR.
+func (m *Manager) tickLoop(ctx context.Context) {
 	ticker := time.NewTicker(min(time.Second, m.opts.ReplicaLagMax/4))
 	defer ticker.Stop()
 	for {
@@ -270,7 +270,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		}
 		errs[i] = err
 	}
-	topic := m.hosted(&commands[0])
+	topic := m.hostedTopicFor(&commands[0])
 	var settings *TopicSettings
 	partitions := append([]*Partition(nil), topic.partitions...)
 	var stopped []int // indexes of the commands that stop a partition
@@ -333,10 +333,10 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 	return errs
 }
 
-// hosted returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
+// hostedTopicFor returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
 // the same name but another id is hosted, its partitions are closed when the new topic gets its first replica. That
 // happens if this broker missed the topic's deletion, or if the topic had no id before.
-func (m *Manager) hosted(c *Command) *hostedTopic {
+func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 	m.mu.Lock()
 	t := m.byID[c.TopicID]
 	if t == nil {
@@ -459,7 +459,7 @@ func (m *Manager) startUnready() {
 		if err != nil {
 			p.openErr.Store(&err)
 		} else {
-			err = p.begin(l)
+			err = p.attachLog(l)
 		}
 		if isTemporary(err) {
 			continue

@@ -216,7 +216,7 @@ func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool)
 func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
 	info, err := p.append(records, requiredAcks, opts)
 	if err == nil && !info.Duplicate {
-		p.appended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), int64(info.RecordCount))
+		p.onAppended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), int64(info.RecordCount))
 	}
 	return info, err
 }
@@ -257,7 +257,7 @@ func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 		}
 	}
 	if first >= 0 {
-		p.appended(group[first].Info.LeaderEpoch, group[first].Info.FirstOffset, size, records)
+		p.onAppended(group[first].Info.LeaderEpoch, group[first].Info.FirstOffset, size, records)
 	}
 }
 
@@ -290,8 +290,8 @@ func (p *Partition) mayAppend(role *Role, requiredAcks int16) error {
 	return nil
 }
 
-// appended moves the high watermark after an append and wakes the requests that wait for it.
-func (p *Partition) appended(leaderEpoch int32, firstOffset, size, records int64) {
+// onAppended moves the high watermark after an append and wakes the requests that wait for it.
+func (p *Partition) onAppended(leaderEpoch int32, firstOffset, size, records int64) {
 	p.Traffic.MessagesIn.Add(records)
 	p.Traffic.BytesIn.Add(size)
 	p.stepLeader(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
@@ -370,7 +370,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 
 	// The log has its new high watermark before any writer is answered, so a producer can read what was acknowledged to it.
 	if moved {
-		p.committed.reached(leaderEpoch, reached)
+		p.committed.completeUpTo(leaderEpoch, reached)
 	}
 	if isrChange != nil {
 		p.manager.isrs.request(p, leaderEpoch, isrChange)
@@ -384,7 +384,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if len(readyToJoin) > 0 {
 		p.waiters.markFeeds(readyToJoin)
 	}
-	var g growth
+	var g readableGrowth
 	g[log.UpToLogEnd] = written
 	if moved {
 		g[log.UpToLogEnd] = wakeAll // followers must learn the new high watermark immediately
@@ -400,11 +400,11 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	}
 	g[log.UpToHighWatermark] = readable(highWatermark, l.HighWatermark(), log.UpToHighWatermark)
 	g[log.UpToLastStable] = readable(lastStable, l.LastStableOffset(), log.UpToLastStable)
-	p.waiters.grown(g)
+	p.waiters.notifyGrowth(g)
 }
 
 // Wake wakes every request that is waiting for the partition, so that it checks the partition again.
-func (p *Partition) Wake() { p.waiters.grown(growth{wakeAll, wakeAll, wakeAll}) }
+func (p *Partition) Wake() { p.waiters.notifyGrowth(readableGrowth{wakeAll, wakeAll, wakeAll}) }
 
 // Acknowledgement describes what must be true before a writer is told that its records are stored. See [Partition.When].
 type Acknowledgement struct {
@@ -478,7 +478,7 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 	// The high watermark may have reached the offset before the writer was added. Load the log again, because it may have
 	// been replaced since the append.
 	if l := p.log.Load(); l != nil && l.HighWatermark() >= a.Offset {
-		p.committed.reached(a.LeaderEpoch, l.HighWatermark())
+		p.committed.completeUpTo(a.LeaderEpoch, l.HighWatermark())
 	}
 }
 
@@ -549,7 +549,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 	default:
 		err = l.BecomeFollower(role.LeaderEpoch)
 	}
-	waiting := p.committed.begin(role.LeaderEpoch)
+	waiting := p.committed.beginEpoch(role.LeaderEpoch)
 	p.leaderMu.Unlock()
 	for _, w := range waiting {
 		w.done(protocol.ErrNotLeaderOrFollower)
@@ -565,8 +565,8 @@ func (p *Partition) beginEpoch(role *Role) error {
 	return nil
 }
 
-// begin gives the partition its log and applies the present role to it.
-func (p *Partition) begin(l *log.Log) error {
+// attachLog gives the partition its log and applies the present role to it.
+func (p *Partition) attachLog(l *log.Log) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.log.Store(l)
@@ -583,7 +583,7 @@ func (p *Partition) close(reason error) {
 	p.leader = nil
 	p.openErr.Store(&reason)
 	p.log.Store(nil)
-	waiting := p.committed.begin(-1)
+	waiting := p.committed.beginEpoch(-1)
 	p.leaderMu.Unlock()
 	for _, w := range waiting {
 		w.done(reason)

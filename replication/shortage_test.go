@@ -182,7 +182,7 @@ func TestLastRecordIsReadableAfterAShortage(t *testing.T) {
 			t.Fatal(err)
 		}
 		repair := failForAMoment(t, p, disk)
-		p.appended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), 1)
+		p.onAppended(info.LeaderEpoch, info.FirstOffset, int64(info.Size), 1)
 		repair()
 		m.RunTick()
 		l, err := p.Log()

@@ -48,7 +48,7 @@ func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Tim
 		return nil, until, nil
 	}
 	if err := f.connect(context.Background()); err != nil {
-		return nil, f.failed(err), err
+		return nil, f.disconnectAndBackOff(err), err
 	}
 	return r, until, nil
 }
@@ -58,10 +58,10 @@ func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Tim
 func (m *Manager) FetchAnswered(source Source, response *kmsg.FetchResponse, err error) (at time.Time) {
 	f := m.fetcherOf(source)
 	if err == nil {
-		err = f.answered(context.Background(), response)
+		err = f.handleResponse(context.Background(), response)
 	}
 	if err != nil {
-		return f.failed(err)
+		return f.disconnectAndBackOff(err)
 	}
 	return m.opts.Now()
 }

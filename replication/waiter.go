@@ -16,15 +16,15 @@ type Waiter struct {
 	missing       atomic.Int64 // bytes still needed before the waiter is woken
 	fired         atomic.Bool
 	wake          func()
-	registrations []registration
+	registrations []waiterEntry
 }
 
-// registration is a waiter's entry with one partition: a node in the partition's doubly linked list of waiters. The links
+// waiterEntry is a waiter's entry with one partition: a node in the partition's doubly linked list of waiters. The links
 // are guarded by the partition's waiters.mu.
-type registration struct {
+type waiterEntry struct {
 	waiter     *Waiter
 	partition  *Partition
-	next, prev *registration
+	next, prev *waiterEntry
 }
 
 // Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock
@@ -34,10 +34,10 @@ type registration struct {
 // After Wait, the caller must check how many bytes are already available. It then calls Cancel if there are enough, and
 // otherwise passes the number to AddAvailable.
 func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *Waiter {
-	w := &Waiter{upTo: upTo, wake: wake, registrations: make([]registration, len(partitions))}
+	w := &Waiter{upTo: upTo, wake: wake, registrations: make([]waiterEntry, len(partitions))}
 	w.missing.Store(max(missing, 1))
 	for i, p := range partitions {
-		w.registrations[i] = registration{waiter: w, partition: p}
+		w.registrations[i] = waiterEntry{waiter: w, partition: p}
 	}
 	for i, p := range partitions { // the waiter can be woken as soon as the first one is added
 		p.waiters.add(&w.registrations[i])
@@ -82,11 +82,11 @@ func (w *Waiter) leave() {
 type waiterList struct {
 	count atomic.Int32 // number of registered waiters and feed entries; read without mu, because most appends find none
 	mu    sync.Mutex
-	first *registration
+	first *waiterEntry
 	feeds []*FeedEntry // the partition's entries in the followers' fetch sessions
 }
 
-func (l *waiterList) add(p *registration) {
+func (l *waiterList) add(p *waiterEntry) {
 	l.mu.Lock()
 	p.next = l.first
 	if l.first != nil {
@@ -97,7 +97,7 @@ func (l *waiterList) add(p *registration) {
 	l.mu.Unlock()
 }
 
-func (l *waiterList) remove(p *registration) {
+func (l *waiterList) remove(p *waiterEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p.prev == nil && l.first != p {
@@ -115,14 +115,14 @@ func (l *waiterList) remove(p *registration) {
 	l.count.Add(-1)
 }
 
-// growth is the number of bytes that have become readable, indexed by the reader's limit ([log.UpTo]).
-type growth [3]int64
+// readableGrowth is the number of bytes that have become readable, indexed by the reader's limit ([log.UpTo]).
+type readableGrowth [3]int64
 
 // wakeAll is a growth that wakes every waiter.
 const wakeAll = math.MaxInt64 / 2
 
-// grown reports to the waiters how many more bytes can be read, and wakes the waiters that now have enough.
-func (l *waiterList) grown(g growth) {
+// notifyGrowth reports to the waiters how many more bytes can be read, and wakes the waiters that now have enough.
+func (l *waiterList) notifyGrowth(g readableGrowth) {
 	if l.count.Load() == 0 {
 		return
 	}

@@ -18,7 +18,7 @@ func TestWaiterThatIsWokenWhileItRegisters(t *testing.T) {
 	var growing sync.WaitGroup
 	growing.Go(func() {
 		for !over.Load() {
-			partitions[0].waiters.grown(growth{1})
+			partitions[0].waiters.notifyGrowth(readableGrowth{1})
 		}
 	})
 	woken, registered := atomic.Int64{}, int64(0)
@@ -45,12 +45,12 @@ func TestWaiterOfWhatWasThereAndWhatComes(t *testing.T) {
 	p := new(Partition)
 	woken := 0
 	w := Wait([]*Partition{p}, log.UpToHighWatermark, 100, func() { woken++ })
-	p.waiters.grown(growth{30})
+	p.waiters.notifyGrowth(readableGrowth{30})
 	w.AddAvailable(60)
 	if woken != 0 {
 		t.Fatal("woken by 90 of 100 bytes")
 	}
-	p.waiters.grown(growth{10})
+	p.waiters.notifyGrowth(readableGrowth{10})
 	w.AddAvailable(10)
 	if woken != 1 || p.waiters.count.Load() != 0 {
 		t.Errorf("woken %d times, %d places", woken, p.waiters.count.Load())

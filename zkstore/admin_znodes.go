@@ -32,7 +32,7 @@ type partitionEntry struct {
 // readPartitions reads and watches one of the znodes above. stat is nil if the znode does not exist. A malformed znode is
 // treated as listing no partitions.
 func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.Stat, err error) {
-	data, stat, err := s.session.await(path)
+	data, stat, err := s.session.getOrWatch(path)
 	if err != nil || stat == nil {
 		return nil, nil, err
 	}
@@ -123,7 +123,7 @@ func (s *Store) keepEntries(left []partitionEntry, version int32) error {
 	if err := t.commit(); err != nil {
 		return err
 	}
-	_, stat, err := s.session.await(reassignPath)
+	_, stat, err := s.session.getOrWatch(reassignPath)
 	if stat != nil {
 		s.reassigning = stat.Mzxid
 	}
@@ -151,9 +151,9 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 	})
 }
 
-// balance elects preferred leaders for brokers that lead too few of their preferred partitions. It also elects leaders for
+// electPreferredLeaders elects preferred leaders for brokers that lead too few of their preferred partitions. It also elects leaders for
 // leaderless partitions in topics that allow unclean elections. The caller must hold mu.
-func (s *Store) balance() error {
+func (s *Store) electPreferredLeaders() error {
 	if !s.leads.Load() {
 		return nil
 	}
@@ -162,7 +162,7 @@ func (s *Store) balance() error {
 		return err
 	}
 	return s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
-		partitions := imbalanced(m, s.opts.ImbalancePercentage)
+		partitions := imbalancedBrokers(m, s.opts.ImbalancePercentage)
 		if len(partitions) == 0 {
 			return nil, nil
 		}
@@ -185,9 +185,9 @@ func (s *Store) electUnclean() error {
 	return nil
 }
 
-// imbalanced finds the live brokers for which more than the given percentage of their preferred partitions are led by other
+// imbalancedBrokers finds the live brokers for which more than the given percentage of their preferred partitions are led by other
 // brokers. It returns the partitions that these brokers can take back now.
-func imbalanced(m *metadata.Image, percentage int) (all []protocol.TopicPartition) {
+func imbalancedBrokers(m *metadata.Image, percentage int) (all []protocol.TopicPartition) {
 	// Both maps are keyed by preferred leader. The first counts its preferred partitions, and the second lists those of
 	// them that it does not lead.
 	preferred, led := map[int32]int{}, map[int32][]protocol.TopicPartition{}

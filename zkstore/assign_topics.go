@@ -17,7 +17,7 @@ import (
 func (s *Store) assignTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	var results []metadata.CreateTopicResult
 	var assigned []*metadata.Topic
-	err := s.locked(ctx, func() (err error) {
+	err := s.withLock(ctx, func() (err error) {
 		results, assigned, err = s.writeAssignments(in)
 		return err
 	})

@@ -12,7 +12,7 @@ const sequencePath = "/brokers/seqid"
 
 // DrawBrokerID allocates a broker id that is greater than reserved and has never been allocated before.
 func DrawBrokerID(ctx context.Context, opts Options, reserved int32) (int32, error) {
-	opts.complete()
+	opts.setDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
 	session, err := connect(ctx, &opts)
@@ -20,7 +20,7 @@ func DrawBrokerID(ctx context.Context, opts Options, reserved int32) (int32, err
 		return -1, err
 	}
 	defer session.close()
-	if err := session.ensure((&Store{opts: opts}).aclFor, sequencePath); err != nil {
+	if err := session.ensurePaths((&Store{opts: opts}).aclFor, sequencePath); err != nil {
 		return -1, err
 	}
 	for {

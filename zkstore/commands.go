@@ -11,12 +11,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// runner is Store.run, Store.runAndTell or Store.runAnywhere.
-type runner func(context.Context, decision) error
+// decisionRunner is Store.run, Store.runAndTell or Store.runAnywhere.
+type decisionRunner func(context.Context, decision) error
 
-// command passes the function decide to the runner, and returns the result of the decision or the error of the whole
+// runDecision passes the function decide to the runner, and returns the result of the decision or the error of the whole
 // command.
-func command[T any](ctx context.Context, run runner, decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, T, error)) (T, error) {
+func runDecision[T any](ctx context.Context, run decisionRunner, decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, T, error)) (T, error) {
 	var result T
 	err := run(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, err error) {
 		records, result, err = decide(c, m)
@@ -34,7 +34,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 	if in.OnDemand && !s.leads.Load() {
 		return s.assignTopics(ctx, in)
 	}
-	return command(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult, error) {
+	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult, error) {
 		kept := metadata.CreateTopics{ValidateOnly: in.ValidateOnly}
 		var refused []metadata.CreateTopicResult
 		for _, t := range in.Topics {
@@ -51,7 +51,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	return command(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult, error) {
+	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult, error) {
 		records, out := c.DeleteTopics(m, topics)
 		return records, out, nil
 	})
@@ -59,7 +59,7 @@ func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	return command(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult, error) {
+	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult, error) {
 		records, out := c.CreatePartitions(m, in)
 		return records, out, nil
 	})
@@ -71,7 +71,7 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 	if !s.leads.Load() {
 		return s.askISRs(ctx, in)
 	}
-	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, in)
 	})
 }
@@ -100,14 +100,14 @@ func withGivenIDs(image *metadata.Image, in metadata.AlterPartition) metadata.Al
 
 // ElectLeaders implements metadata.Store.
 func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
-	return command(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
+	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
 		return c.ElectLeaders(m, in)
 	})
 }
 
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
-	return command(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
+	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
 		records, out := c.AlterPartitionReassignments(m, in)
 		return records, out, nil
 	})
@@ -127,7 +127,7 @@ func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []pro
 // AssignReplicasToDirs implements metadata.Store. ZooKeeper does not store the assignment, so it is lost when the process
 // ends. The broker then looks for its replicas in all its directories.
 func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignReplicasToDirs) ([]metadata.AssignDirResult, error) {
-	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AssignDirResult, error) {
+	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AssignDirResult, error) {
 		return c.AssignReplicasToDirs(m, in)
 	})
 }
@@ -147,7 +147,7 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return alterConfigs(in.Alterations, check,
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
 			in.Alterations = kept
-			return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
+			return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
 				records, out := c.IncrementalAlterConfigs(m, in)
 				return records, out, nil
 			})
@@ -167,7 +167,7 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	return alterConfigs(in.Replacements, check,
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
 			in.Replacements = kept
-			return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
+			return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
 				records, out := c.AlterConfigs(m, in)
 				return records, out, nil
 			})
@@ -219,7 +219,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 		}
 		return metadata.BrokerHeartbeatResult{IsCaughtUp: true}, nil
 	}
-	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 		return c.Heartbeat(m, h)
 	})
 }
@@ -229,7 +229,7 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 	if !s.leads.Load() {
 		return s.askProducerIDs(ctx)
 	}
-	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
+	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
 		return c.AllocateProducerIDs(m, broker, epoch)
 	})
 }
@@ -241,7 +241,7 @@ func (s *Store) UpdateFeatures(context.Context, []metadata.FeatureUpdate, bool) 
 
 // AlterClientQuotas implements metadata.Store.
 func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.QuotaResult, error) {
-	return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.QuotaResult, error) {
+	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.QuotaResult, error) {
 		records, out := c.AlterClientQuotas(m, alterations, validateOnly)
 		return records, out, nil
 	})
@@ -249,7 +249,7 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 
 // AlterUserScramCredentials implements metadata.Store.
 func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
-	return command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.UserResult, error) {
+	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.UserResult, error) {
 		records, out := c.AlterUserScramCredentials(m, deletions, upsertions)
 		return records, out, nil
 	})
@@ -257,7 +257,7 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 
 // CreateACLs implements metadata.Store.
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
-	return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
+	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
 		records, out := c.CreateACLs(m, acls)
 		hasSlash := func(name string) bool { return strings.Contains(name, "/") } // a slash separates znode names
 		for i, a := range acls {
@@ -271,7 +271,7 @@ func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, e
 
 // DeleteACLs implements metadata.Store.
 func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadata.ACLDeletion, error) {
-	return command(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ACLDeletion, error) {
+	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ACLDeletion, error) {
 		records, out := c.DeleteACLs(m, filters)
 		return records, out, nil
 	})

@@ -22,7 +22,7 @@ type connection struct {
 	net.Conn
 	host      string // the server's host name, as given in zookeeper.connect
 	mechanism sasl.Mechanism
-	lease     *lease
+	lease     *sessionLease
 	refused   chan<- error  // receives the first authentication failure
 	failed    func(error)   // called with the reason if the handshake fails
 	patience  time.Duration // timeout for the server's handshake responses
@@ -46,7 +46,7 @@ func handshakeTimeout(failures int32) time.Duration {
 func (c *connection) Read(b []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
-		answer, err := c.begin()
+		answer, err := c.establishSession()
 		if err != nil {
 			c.failed(err)
 			c.Conn.Close()
@@ -60,7 +60,7 @@ func (c *connection) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.answers.read(b[:n], func(id int32) {
 		if id == pingID {
-			c.lease.answered()
+			c.lease.noteResponse()
 		}
 	})
 	return n, err
@@ -74,9 +74,9 @@ const pingID = -2
 func (c *connection) Write(b []byte) (int, error) {
 	if !c.asked {
 		c.asked = true
-		c.lease.connects(time.Now())
+		c.lease.noteConnect(time.Now())
 	} else if len(b) >= 8 && int32(binary.BigEndian.Uint32(b[4:])) == pingID {
-		c.lease.pings(time.Now())
+		c.lease.notePing(time.Now())
 	}
 	return c.Conn.Write(b)
 }
@@ -105,8 +105,8 @@ func (r *frameReader) read(b []byte, found func(id int32)) {
 	}
 }
 
-// begin reads the response to the session request, and then authenticates the session.
-func (c *connection) begin() (answer []byte, err error) {
+// establishSession reads the response to the session request, and then authenticates the session.
+func (c *connection) establishSession() (answer []byte, err error) {
 	c.SetDeadline(time.Now().Add(c.patience))
 	defer c.SetDeadline(time.Time{})
 	body, err := c.readFrame()
@@ -195,14 +195,14 @@ func (c *connection) authenticate() error {
 // errAuthentication means that ZooKeeper rejected this broker's credentials.
 var errAuthentication = errors.New("the server refuses the credentials")
 
-// lease tracks how long a session is guaranteed to last. A server ends a session when it has heard nothing from the client
+// sessionLease tracks how long a session is guaranteed to last. A server ends a session when it has heard nothing from the client
 // for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have
 // arrived.
 //
 // Only pings extend the lease, because counting other requests would be unsafe. If the process is paused, responses to
 // requests from before the pause may be read after new requests have been sent, and would be mistaken for responses to the
 // new requests.
-type lease struct {
+type sessionLease struct {
 	timeout atomic.Int64
 	heard   atomic.Pointer[time.Time] // send time of the newest ping that is known to have arrived
 
@@ -210,27 +210,27 @@ type lease struct {
 	sent []time.Time // send times of the unanswered session request and pings, oldest first
 }
 
-func (l *lease) begin(timeout time.Duration) {
+func (l *sessionLease) begin(timeout time.Duration) {
 	l.timeout.Store(int64(timeout))
-	l.answered()
+	l.noteResponse()
 }
 
-// connects records when a new connection requests the session. Pings on the previous connection will never be answered.
-func (l *lease) connects(now time.Time) {
+// noteConnect records when a new connection requests the session. Pings on the previous connection will never be answered.
+func (l *sessionLease) noteConnect(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sent = []time.Time{now}
 }
 
-// pings records the time at which a ping is sent.
-func (l *lease) pings(now time.Time) {
+// notePing records the time at which a ping is sent.
+func (l *sessionLease) notePing(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sent = append(l.sent, now)
 }
 
-// answered records the response to the oldest entry in l.sent. A server responds in request order.
-func (l *lease) answered() {
+// noteResponse records the response to the oldest entry in l.sent. A server responds in request order.
+func (l *sessionLease) noteResponse() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.sent) > 0 {
@@ -242,7 +242,7 @@ func (l *lease) answered() {
 
 // isSure reports whether the session is certain to be still alive. The monotonic clock and the wall clock must agree on
 // this, because the first stops while the machine sleeps and the second can be changed.
-func (l *lease) isSure() bool {
+func (l *sessionLease) isSure() bool {
 	heard := l.heard.Load()
 	if heard == nil {
 		return false
@@ -251,10 +251,10 @@ func (l *lease) isSure() bool {
 	return now.Sub(*heard) < timeout && now.Round(0).Sub(heard.Round(0)) < timeout
 }
 
-// hosts chooses the server to connect to. Unlike the client library's own provider, it keeps the host names instead of
+// hostProvider chooses the server to connect to. Unlike the client library's own provider, it keeps the host names instead of
 // resolving them once. So a name is resolved again for every connection, and the server's TLS certificate can be checked
 // against it.
-type hosts struct {
+type hostProvider struct {
 	mu      sync.Mutex
 	servers []string
 	next    int
@@ -262,17 +262,17 @@ type hosts struct {
 }
 
 // Init implements zk.HostProvider.
-func (h *hosts) Init(servers []string) error {
+func (h *hostProvider) Init(servers []string) error {
 	h.servers = append([]string(nil), servers...)
 	rand.Shuffle(len(h.servers), func(i, j int) { h.servers[i], h.servers[j] = h.servers[j], h.servers[i] })
 	return nil
 }
 
 // Len implements zk.HostProvider.
-func (h *hosts) Len() int { return len(h.servers) }
+func (h *hostProvider) Len() int { return len(h.servers) }
 
 // Next implements zk.HostProvider.
-func (h *hosts) Next() (server string, allTried bool) {
+func (h *hostProvider) Next() (server string, allTried bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	server = h.servers[h.next]
@@ -286,7 +286,7 @@ func (h *hosts) Next() (server string, allTried bool) {
 }
 
 // Connected implements zk.HostProvider.
-func (h *hosts) Connected() {
+func (h *hostProvider) Connected() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.tried = 0

@@ -27,10 +27,10 @@ func (s *scripted) answer(id int32, body string) {
 // session still lasts.
 func TestAnswersFromBeforeAPauseProveNothing(t *testing.T) {
 	server := &scripted{}
-	l := &lease{}
+	l := &sessionLease{}
 	l.timeout.Store(int64(time.Minute))
 	c := &connection{Conn: server, lease: l, begun: true, asked: true}
-	l.pings(time.Now().Add(-time.Hour)) // before the pause
+	l.notePing(time.Now().Add(-time.Hour)) // before the pause
 	ping := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 8}, 0xfffffffe)
 	if _, err := c.Write(append(ping, 0, 0, 0, 11)); err != nil {
 		t.Fatal(err)
@@ -54,8 +54,8 @@ func TestAnswersFromBeforeAPauseProveNothing(t *testing.T) {
 	if !l.isSure() {
 		t.Error("the session lasts, and that is not known")
 	}
-	l.pings(time.Now().Add(-time.Hour)) // gets no answer: the connection is lost
-	l.connects(time.Now())
+	l.notePing(time.Now().Add(-time.Hour)) // gets no answer: the connection is lost
+	l.noteConnect(time.Now())
 	l.begin(time.Minute)
 	if !l.isSure() {
 		t.Error("a new connection does not prove that the session lasts")

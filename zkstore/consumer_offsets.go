@@ -50,7 +50,7 @@ func (s *Store) consumerOffset(ctx context.Context, path string) (int64, error) 
 
 // ReadConsumerOffsets returns all offsets in /consumers, by group.
 func ReadConsumerOffsets(ctx context.Context, opts Options) (map[string]map[protocol.TopicPartition]int64, error) {
-	opts.complete()
+	opts.setDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
 	session, err := connect(ctx, &opts)
@@ -114,7 +114,7 @@ func (s *Store) setConsumerOffset(ctx context.Context, path string, data []byte)
 			if !errors.Is(err, zk.ErrNoNode) {
 				return err
 			}
-			if err := session.ensure(s.aclFor, parent(path)); err != nil {
+			if err := session.ensurePaths(s.aclFor, parent(path)); err != nil {
 				return err
 			}
 			_, err = session.conn.Create(session.chroot+path, data, 0, s.aclFor(path))

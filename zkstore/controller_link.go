@@ -30,7 +30,7 @@ type controllerLink struct {
 func newControllerLink() *controllerLink { return &controllerLink{turn: make(chan struct{}, 1)} }
 
 func (l *controllerLink) close() {
-	l.abandoned()
+	l.cancelRequest()
 	l.turn <- struct{}{}
 	defer func() { <-l.turn }()
 	l.disconnect()
@@ -43,8 +43,8 @@ func (l *controllerLink) disconnect() {
 	}
 }
 
-// begin returns the context for a request. Calling controllerLink.abandoned cancels it.
-func (l *controllerLink) begin(ctx context.Context) (context.Context, context.CancelFunc) {
+// requestContext returns the context for a request. Calling controllerLink.cancelRequest cancels it.
+func (l *controllerLink) requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,9 +52,9 @@ func (l *controllerLink) begin(ctx context.Context) (context.Context, context.Ca
 	return ctx, cancel
 }
 
-// abandoned cancels the request in flight. It is called when the controller changes, because the old controller may never
+// cancelRequest cancels the request in flight. It is called when the controller changes, because the old controller may never
 // answer.
-func (l *controllerLink) abandoned() {
+func (l *controllerLink) cancelRequest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.abandon != nil {
@@ -62,9 +62,9 @@ func (l *controllerLink) abandoned() {
 	}
 }
 
-// ask sends a request to the controller. If there is no controller or it does not respond, the error is ErrNotController,
+// askController sends a request to the controller. If there is no controller or it does not respond, the error is ErrNotController,
 // and the caller should retry.
-func (s *Store) ask(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+func (s *Store) askController(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	l := s.link
 	select {
 	case l.turn <- struct{}{}:
@@ -72,7 +72,7 @@ func (s *Store) ask(ctx context.Context, request kmsg.Request) (kmsg.Response, e
 	case <-ctx.Done():
 		return nil, protocol.ErrNotController
 	}
-	ctx, cancel := l.begin(ctx)
+	ctx, cancel := l.requestContext(ctx)
 	defer cancel()
 	image := s.Image() // read after l.begin, so that no controller change is missed
 	broker := image.Broker(image.ControllerID())
@@ -138,7 +138,7 @@ func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]meta
 	if len(request.Topics) == 0 {
 		return results, nil
 	}
-	answer, err := s.ask(ctx, request)
+	answer, err := s.askController(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -176,10 +176,10 @@ func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]meta
 func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBlock, err error) {
 	request := kmsg.NewPtrAllocateProducerIDsRequest()
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
-	answer, err := s.ask(ctx, request)
+	answer, err := s.askController(ctx, request)
 	if errors.Is(err, protocol.ErrUnsupportedVersion) {
 		var taken metadata.ProducerIDBlock
-		if err := s.locked(ctx, func() (err error) {
+		if err := s.withLock(ctx, func() (err error) {
 			taken, err = s.takeProducerIDs()
 			return err
 		}); err != nil {
@@ -237,7 +237,7 @@ func (s *Store) askShutdown(ctx context.Context) (metadata.BrokerHeartbeatResult
 	for try := 1; ; try++ {
 		request := kmsg.NewPtrControlledShutdownRequest()
 		request.Version, request.BrokerID, request.BrokerEpoch = 3, s.opts.NodeID, s.epochOfBroker()
-		answer, err := s.ask(ctx, request)
+		answer, err := s.askController(ctx, request)
 		if err != nil {
 			return result, err
 		}

@@ -9,16 +9,16 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// deletion is a topic that has been removed from the metadata. Its znodes stay until all other brokers have deleted their
+// deletedTopic is a topic that has been removed from the metadata. Its znodes stay until all other brokers have deleted their
 // replicas of it. Otherwise a new topic with the same name would find the old logs.
-type deletion struct {
+type deletedTopic struct {
 	topic    *metadata.Topic
 	waitsFor []int32
 }
 
 // beginDeletion starts to track the deletion of a topic, and records which other brokers have replicas of it.
 func (s *Store) beginDeletion(topic *metadata.Topic) {
-	d := &deletion{topic: topic}
+	d := &deletedTopic{topic: topic}
 	s.deletions[topic.Name] = d
 	if s.opts.Dial == nil {
 		return

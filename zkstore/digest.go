@@ -15,20 +15,20 @@ import (
 
 // Digest returns a SASL mechanism that logs in to ZooKeeper with DIGEST-MD5 (RFC 2831), the only password-based mechanism
 // that ZooKeeper supports.
-func Digest(user, password string) sasl.Mechanism { return digest{user, password} }
+func Digest(user, password string) sasl.Mechanism { return digestMechanism{user, password} }
 
-type digest struct{ user, password string }
+type digestMechanism struct{ user, password string }
 
 // Name implements sasl.Mechanism.
-func (digest) Name() string { return "DIGEST-MD5" }
+func (digestMechanism) Name() string { return "DIGEST-MD5" }
 
 // Authenticate implements sasl.Mechanism. There is no initial response: the server sends the first challenge.
-func (d digest) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
-	return &digestSession{digest: d, clientNonce: strings.ToLower(rand.Text())}, nil, nil
+func (d digestMechanism) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
+	return &digestSession{digestMechanism: d, clientNonce: strings.ToLower(rand.Text())}, nil, nil
 }
 
 type digestSession struct {
-	digest
+	digestMechanism
 	clientNonce string
 	expected    string // the password proof that the server must send; "" before the first challenge
 }

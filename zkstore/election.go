@@ -33,7 +33,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 	patience, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
 	for {
-		data, stat, err := s.session.await(controllerPath)
+		data, stat, err := s.session.getOrWatch(controllerPath)
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 		}
 		s.leads.Store(false)
 		if stat == nil {
-			all, err := s.reader().brokers()
+			all, err := s.reader().readBrokers()
 			if err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 			if s.foreignBroker(all) >= 0 || len(all) > 0 && s.registration == nil {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
-			epoch, err := s.stand()
+			epoch, err := s.tryBecomeController()
 			switch {
 			case err == nil:
 				return s.beginReign(epoch)
@@ -84,10 +84,10 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 	}
 }
 
-// stand tries to make this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller
+// tryBecomeController tries to make this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller
 // epoch, in one transaction.
-func (s *Store) stand() (epoch int32, err error) {
-	if err := s.session.ensure(s.aclFor, controllerEpochPath); err != nil {
+func (s *Store) tryBecomeController() (epoch int32, err error) {
+	if err := s.session.ensurePaths(s.aclFor, controllerEpochPath); err != nil {
 		return 0, err
 	}
 	before, version, err := s.controllerEpoch()
@@ -137,7 +137,7 @@ func (s *Store) beginReign(epoch int32) error {
 	}
 	s.leads.Store(true)
 	image := s.Image()
-	s.command(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
+	s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
 	s.replaced.Store(false)
 	s.controller.Activate(image)
 	s.keepDirectors()
@@ -146,7 +146,7 @@ func (s *Store) beginReign(epoch int32) error {
 	s.inOrder = false
 	if err := s.putInOrder(); err != nil {
 		s.logger.Warn("The new controller cannot finish its initialization yet", "err", err)
-		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.refresh try again
+		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.rereadChanged try again
 	}
 	return nil
 }
@@ -187,11 +187,11 @@ func (s *Store) takeOver(controller, epoch int32) error {
 	if controller == s.opts.NodeID {
 		s.takeCare(r)
 	}
-	records, err := r.everything()
+	records, err := r.readAll()
 	if err != nil {
 		return err
 	}
-	brokers, err := r.brokers()
+	brokers, err := r.readBrokers()
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (s *Store) takeOver(controller, epoch int32) error {
 			records = append(records, &metadata.RemoveBrokerRecord{ID: b.ID, Epoch: b.Epoch})
 		}
 	}
-	changed, err := r.known() // topics already in the image may have changed without a notification
+	changed, err := r.rereadKnownTopics() // topics already in the image may have changed without a notification
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (s *Store) takeOver(controller, epoch int32) error {
 
 // foreignBroker returns the id of a broker that does not run Barnabas, or -1 if there is none. While such a broker exists,
 // an Apache Kafka broker has to be the controller.
-func (s *Store) foreignBroker(all map[int32]registered) int32 {
+func (s *Store) foreignBroker(all map[int32]brokerZnode) int32 {
 	for id, b := range all {
 		if !b.isOurs && id != s.opts.NodeID {
 			return id

@@ -50,13 +50,13 @@ func (s *Store) checkISRs(clusterID string) (inISR bool, err error) {
 	}
 	r := s.reader()
 	r.isDeleted = func(topic string) bool { return slices.Contains(deleted, topic) }
-	brokers, err := r.brokers()
+	brokers, err := r.readBrokers()
 	if err != nil {
 		return false, err
 	}
 	delete(brokers, s.opts.NodeID)
 	isRegistered := func(id int32) bool { _, ok := brokers[id]; return ok }
-	records, err := r.topics()
+	records, err := r.readNewTopics()
 	if err != nil {
 		return false, err
 	}

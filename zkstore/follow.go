@@ -17,9 +17,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// follow applies changes that other programs make in ZooKeeper, balances leaders, and starts a new session when the current
+// watchLoop applies changes that other programs make in ZooKeeper, balances leaders, and starts a new session when the current
 // one has ended. It runs until the store closes.
-func (s *Store) follow() {
+func (s *Store) watchLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -36,7 +36,7 @@ func (s *Store) follow() {
 		case <-session.wake:
 			s.mu.Lock()
 			changed := session.takeChanges()
-			err := s.refresh(ctx, changed)
+			err := s.rereadChanged(ctx, changed)
 			s.mu.Unlock()
 			if err == nil || errors.Is(err, errSessionEnded) {
 				failures = 0
@@ -48,7 +48,7 @@ func (s *Store) follow() {
 			session.returnChanges(changed, min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second))
 		case <-s.balancing.C:
 			s.mu.Lock()
-			if err := s.balance(); err != nil {
+			if err := s.electPreferredLeaders(); err != nil {
 				s.logger.Warn("The leaders of partitions cannot be balanced", "err", err)
 			}
 			s.balancing.Reset(s.opts.RebalanceInterval)
@@ -90,9 +90,9 @@ func (s *Store) renewSession(ctx context.Context) {
 	}
 }
 
-// refresh rereads the znodes that have changed. These include this broker's own writes, for which rereading has no effect.
+// rereadChanged rereads the znodes that have changed. These include this broker's own writes, for which rereading has no effect.
 // If another broker is the controller, broker changes and most topic changes arrive in the controller's requests instead.
-func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error {
+func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) error {
 	if _, ok := changed[controllerPath]; ok {
 		if err := s.settleController(ctx, false); err != nil {
 			return err
@@ -110,9 +110,9 @@ func (s *Store) refresh(ctx context.Context, changed map[string]struct{}) error 
 		r := s.reader()
 		switch {
 		case path == configChangesPath, path == aclChangesPath, path == prefixedChangesPath, path == tokenChangesPath:
-			take(s.changes(r, path))
+			take(s.processNotifications(r, path))
 		case path == topicsPath && leads:
-			take(r.topics())
+			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
 		case path == topicsPath:
 			take(r.goneTopics())
@@ -156,7 +156,7 @@ func (s *Store) followBrokers(ctx context.Context) error {
 		}
 		return nil
 	}
-	all, err := s.reader().brokers()
+	all, err := s.reader().readBrokers()
 	if err != nil {
 		return err
 	}
@@ -221,9 +221,9 @@ func (s *Store) bringOnline() error {
 	})
 }
 
-// changes processes the new change notifications, which are sequential znodes under dir. It rereads the znodes that they
+// processNotifications processes the new change notifications, which are sequential znodes under dir. It rereads the znodes that they
 // refer to.
-func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
+func (s *Store) processNotifications(r *reader, dir string) ([]metadata.Record, error) {
 	names, err := s.session.children(dir)
 	if err != nil {
 		return nil, err
@@ -245,20 +245,20 @@ func (s *Store) changes(r *reader, dir string) ([]metadata.Record, error) {
 			continue
 		}
 		seen[string(data)] = true
-		records, err := r.changed(dir, data)
+		records, err := r.readNotified(dir, data)
 		if err != nil {
 			s.logger.Error("Cannot process a change notification from ZooKeeper", "znode", dir+"/"+name, "err", err)
 			continue
 		}
 		all = append(all, records...)
 	}
-	return all, s.purge(dir, names)
+	return all, s.purgeNotifications(dir, names)
 }
 
 // notificationAge is how long change notifications are kept.
 const notificationAge = 15 * time.Minute
 
-func (s *Store) purge(dir string, names []string) error {
+func (s *Store) purgeNotifications(dir string, names []string) error {
 	for _, name := range names {
 		_, stat, err := s.session.get(dir + "/" + name)
 		if err != nil {
@@ -292,8 +292,8 @@ func sequenceOf(name string) int {
 	return n
 }
 
-// changed reads the znode that a notification refers to.
-func (r *reader) changed(dir string, data []byte) ([]metadata.Record, error) {
+// readNotified reads the znode that a notification refers to.
+func (r *reader) readNotified(dir string, data []byte) ([]metadata.Record, error) {
 	switch dir {
 	case configChangesPath:
 		var node changeNode
@@ -303,9 +303,9 @@ func (r *reader) changed(dir string, data []byte) ([]metadata.Record, error) {
 		if node.EntityPath == "" {
 			node.EntityPath = node.EntityType + "/" + node.EntityName
 		}
-		return r.entity(node.EntityPath)
+		return r.readEntity(node.EntityPath)
 	case tokenChangesPath:
-		return r.token(string(data))
+		return r.readToken(string(data))
 	case prefixedChangesPath:
 		var node aclChangeNode
 		if err := decode(dir, data, &node); err != nil {

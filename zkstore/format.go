@@ -286,10 +286,10 @@ func parseScram(user string, mechanism metadata.ScramMechanism, text string) (me
 var scramMechanisms = map[string]metadata.ScramMechanism{"SCRAM-SHA-256": metadata.ScramSHA256, "SCRAM-SHA-512": metadata.ScramSHA512}
 
 func tokenNodeOf(t *metadata.DelegationToken) *tokenNode {
-	n := &tokenNode{Version: 3, Owner: sanitize(t.Owner), Requester: sanitize(t.Requester), Renewers: []string{}, IssueTimestamp: t.IssueTimestampMs,
+	n := &tokenNode{Version: 3, Owner: escapeName(t.Owner), Requester: escapeName(t.Requester), Renewers: []string{}, IssueTimestamp: t.IssueTimestampMs,
 		MaxTimestamp: t.MaxTimestampMs, ExpiryTimestamp: t.ExpiryTimestampMs, TokenID: t.ID}
 	for _, r := range t.Renewers {
-		n.Renewers = append(n.Renewers, sanitize(r))
+		n.Renewers = append(n.Renewers, escapeName(r))
 	}
 	return n
 }
@@ -301,7 +301,7 @@ func tokenOf(path string, data []byte) (*metadata.DelegationTokenRecord, error) 
 	}
 	var failed error
 	plain := func(s string) string {
-		p, err := unsanitize(s)
+		p, err := unescapeName(s)
 		if err != nil {
 			failed = err
 		}

@@ -33,7 +33,7 @@ type RegisteredBroker struct {
 // ReadMetadata reads all of a cluster's metadata from ZooKeeper, without changing anything. It decrypts the passwords of
 // all brokers with opts.Passwords.
 func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
-	opts.complete()
+	opts.setDefaults()
 	connecting, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
 	session, err := connect(connecting, &opts)
@@ -66,7 +66,7 @@ func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 	if err := decode(clusterIDPath, clusterID, &node); err != nil {
 		return nil, err
 	}
-	records, err := r.everything()
+	records, err := r.readAll()
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (m *Metadata) readState(r *reader) error {
 		}
 		m.Controller = node.BrokerID
 	}
-	all, err := r.brokers()
+	all, err := r.readBrokers()
 	if err != nil {
 		return err
 	}

@@ -208,8 +208,8 @@ func (e *PasswordEncoder) decodeAll(config map[string]string, failed func(key st
 	return plain
 }
 
-// readable decrypts the passwords in config, if path is the znode with this broker's own settings.
-func (s *Store) readable(path string, config map[string]string) map[string]string {
+// decryptPasswords decrypts the passwords in config, if path is the znode with this broker's own settings.
+func (s *Store) decryptPasswords(path string, config map[string]string) map[string]string {
 	if path != s.ownSettings() {
 		return config
 	}
@@ -218,8 +218,8 @@ func (s *Store) readable(path string, config map[string]string) map[string]strin
 	})
 }
 
-// encrypted encrypts the passwords in config, if path is the znode with this broker's own settings.
-func (s *Store) encrypted(path string, config map[string]string) (map[string]string, error) {
+// encryptPasswords encrypts the passwords in config, if path is the znode with this broker's own settings.
+func (s *Store) encryptPasswords(path string, config map[string]string) (map[string]string, error) {
 	e := &s.opts.Passwords
 	if e.IsPassword == nil || path != s.ownSettings() {
 		return config, nil

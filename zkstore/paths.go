@@ -38,19 +38,19 @@ var basePaths = []string{
 // defaultEntity is the name of the znode that holds the defaults for an entity type.
 const defaultEntity = "<default>"
 
-// sanitize returns the name of the znode for a user name or client id.
-func sanitize(name string) string {
+// escapeName returns the name of the znode for a user name or client id.
+func escapeName(name string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(url.QueryEscape(name), "+", "%20"), "~", "%7E")
 }
 
-func unsanitize(name string) (string, error) { return url.PathUnescape(name) }
+func unescapeName(name string) (string, error) { return url.PathUnescape(name) }
 
 func entityName(n metadata.QuotaName, sanitized bool) string {
 	switch {
 	case n.Name == "":
 		return defaultEntity
 	case sanitized:
-		return sanitize(n.Name)
+		return escapeName(n.Name)
 	}
 	return n.Name
 }
@@ -75,7 +75,7 @@ func quotaEntityOf(path string) (e metadata.QuotaEntity, ok bool) {
 			return metadata.QuotaName{Set: true}
 		}
 		if sanitized {
-			if plain, err := unsanitize(s); err == nil {
+			if plain, err := unescapeName(s); err == nil {
 				s = plain
 			}
 		}

@@ -59,8 +59,8 @@ func parallel(n int, f func(i int) error) error {
 	return nil
 }
 
-// each calls f concurrently for the items, and returns the records in the order of the items.
-func each[T any](items []T, f func(T) ([]metadata.Record, error)) ([]metadata.Record, error) {
+// readEach calls f concurrently for the items, and returns the records in the order of the items.
+func readEach[T any](items []T, f func(T) ([]metadata.Record, error)) ([]metadata.Record, error) {
 	results := make([][]metadata.Record, len(items))
 	err := parallel(len(items), func(i int) (err error) {
 		results[i], err = f(items[i])
@@ -72,22 +72,24 @@ func each[T any](items []T, f func(T) ([]metadata.Record, error)) ([]metadata.Re
 	return slices.Concat(results...), nil
 }
 
-// known rereads all topics that are already in the image.
-func (r *reader) known() ([]metadata.Record, error) {
+// rereadKnownTopics rereads all topics that are already in the image.
+func (r *reader) rereadKnownTopics() ([]metadata.Record, error) {
 	var names []string
 	for t := range r.image.Topics() {
 		names = append(names, t.Name)
 	}
-	return each(names, r.topic)
+	return readEach(names, r.topic)
 }
 
-// everything reads all znodes that make up the image, except those of the brokers and the controller.
-func (r *reader) everything() ([]metadata.Record, error) {
-	return inTurn(r.topics, r.settings, r.producerIDs)
+// readAll reads all znodes that make up the image, except those of the brokers and the controller.
+func (r *reader) readAll() ([]metadata.Record, error) {
+	return inTurn(r.readNewTopics, r.readSettings, r.producerIDs)
 }
 
-// settings reads what any broker may change: settings, quotas, users, ACLs and tokens.
-func (r *reader) settings() ([]metadata.Record, error) { return inTurn(r.configs, r.acls, r.tokens) }
+// readSettings reads what any broker may change: settings, quotas, users, ACLs and tokens.
+func (r *reader) readSettings() ([]metadata.Record, error) {
+	return inTurn(r.readConfigs, r.readACLs, r.readTokens)
+}
 
 func inTurn(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, error) {
 	var all []metadata.Record
@@ -101,14 +103,14 @@ func inTurn(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, erro
 	return all, nil
 }
 
-// topics reads the topics that are not in the image yet, and removes those that no longer exist in ZooKeeper.
-func (r *reader) topics() ([]metadata.Record, error) {
+// readNewTopics reads the topics that are not in the image yet, and removes those that no longer exist in ZooKeeper.
+func (r *reader) readNewTopics() ([]metadata.Record, error) {
 	names, err := r.session.children(topicsPath)
 	if err != nil {
 		return nil, err
 	}
 	names = slices.DeleteFunc(names, r.isDeleted)
-	records, err := each(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return r.image.Topic(name) != nil }), r.topic)
+	records, err := readEach(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return r.image.Topic(name) != nil }), r.topic)
 	if err != nil {
 		return nil, err
 	}
@@ -255,8 +257,8 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	return nil
 }
 
-// configs reads broker settings, quotas and credentials. Topic settings are read together with their topic.
-func (r *reader) configs() ([]metadata.Record, error) {
+// readConfigs reads broker settings, quotas and credentials. Topic settings are read together with their topic.
+func (r *reader) readConfigs() ([]metadata.Record, error) {
 	gone := map[metadata.QuotaEntity]struct{}{} // entities that are in the image but have no znode
 	for e := range r.image.AllQuotas() {
 		gone[e] = struct{}{}
@@ -292,11 +294,11 @@ func (r *reader) configs() ([]metadata.Record, error) {
 	for e := range gone {
 		paths = append(paths, quotaPath(e))
 	}
-	return each(paths, r.entity)
+	return readEach(paths, r.readEntity)
 }
 
-// entity reads the config map of an entity, given its path as it appears in notifications.
-func (r *reader) entity(path string) ([]metadata.Record, error) {
+// readEntity reads the config map of an entity, given its path as it appears in notifications.
+func (r *reader) readEntity(path string) ([]metadata.Record, error) {
 	kind, name, _ := strings.Cut(path, "/")
 	switch kind {
 	case "topics":
@@ -314,7 +316,7 @@ func (r *reader) entity(path string) ([]metadata.Record, error) {
 	if !ok {
 		return nil, fmt.Errorf("the entity %q is unknown", path)
 	}
-	return r.quotas(entity, path)
+	return r.readQuotas(entity, path)
 }
 
 func (r *reader) configMap(path string) (map[string]string, error) {
@@ -349,8 +351,8 @@ func (r *reader) config(resource metadata.ConfigResource) ([]metadata.Record, er
 	return records, nil
 }
 
-// quotas reads the quotas of an entity and, if it is a user, the SCRAM credentials that are stored in the same map.
-func (r *reader) quotas(entity metadata.QuotaEntity, path string) ([]metadata.Record, error) {
+// readQuotas reads the quotas of an entity and, if it is a user, the SCRAM credentials that are stored in the same map.
+func (r *reader) readQuotas(entity metadata.QuotaEntity, path string) ([]metadata.Record, error) {
 	now, err := r.configMap(path)
 	if err != nil {
 		return nil, err
@@ -393,8 +395,8 @@ func (r *reader) quotas(entity metadata.QuotaEntity, path string) ([]metadata.Re
 	return records, nil
 }
 
-// acls reads all ACLs.
-func (r *reader) acls() ([]metadata.Record, error) {
+// readACLs reads all ACLs.
+func (r *reader) readACLs() ([]metadata.Record, error) {
 	known := map[aclResource][]*metadata.ACL{}
 	for a := range r.image.ACLs() {
 		// Check this resource too, because its znode may have been deleted.
@@ -421,7 +423,7 @@ func (r *reader) acls() ([]metadata.Record, error) {
 			}
 		}
 	}
-	return each(slices.Collect(maps.Keys(known)), func(resource aclResource) ([]metadata.Record, error) {
+	return readEach(slices.Collect(maps.Keys(known)), func(resource aclResource) ([]metadata.Record, error) {
 		return r.changedACLs(resource, known[resource])
 	})
 }
@@ -466,8 +468,8 @@ func (r *reader) changedACLs(resource aclResource, known []*metadata.ACL) ([]met
 	return records, nil
 }
 
-// tokens reads all delegation tokens.
-func (r *reader) tokens() ([]metadata.Record, error) {
+// readTokens reads all delegation tokens.
+func (r *reader) readTokens() ([]metadata.Record, error) {
 	ids, err := r.session.children(tokensPath)
 	if err != nil {
 		return nil, err
@@ -476,10 +478,10 @@ func (r *reader) tokens() ([]metadata.Record, error) {
 		ids = append(ids, t.ID) // check this token too, because its znode may have been deleted
 	}
 	slices.Sort(ids)
-	return each(slices.Compact(ids), r.token)
+	return readEach(slices.Compact(ids), r.readToken)
 }
 
-func (r *reader) token(id string) ([]metadata.Record, error) {
+func (r *reader) readToken(id string) ([]metadata.Record, error) {
 	path := tokensPath + "/" + id
 	data, _, err := r.session.get(path)
 	switch {
@@ -528,20 +530,20 @@ func blockEnd(data []byte) (int64, error) {
 	return end, nil
 }
 
-// registered is a broker as described by its znode.
-type registered struct {
+// brokerZnode is a broker as described by its znode.
+type brokerZnode struct {
 	*metadata.Broker
 	isOurs  bool  // the broker runs Barnabas
 	session int64 // the session that owns the znode
 }
 
-// brokers reads the registered brokers.
-func (r *reader) brokers() (map[int32]registered, error) {
+// readBrokers reads the registered brokers.
+func (r *reader) readBrokers() (map[int32]brokerZnode, error) {
 	names, err := r.session.children(brokersPath)
 	if err != nil {
 		return nil, err
 	}
-	all := map[int32]registered{}
+	all := map[int32]brokerZnode{}
 	for _, name := range names {
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil {
@@ -560,7 +562,7 @@ func (r *reader) brokers() (map[int32]registered, error) {
 			return nil, err
 		}
 		broker.Epoch = stat.Czxid
-		all[int32(id)] = registered{broker, isOurs, stat.EphemeralOwner}
+		all[int32(id)] = brokerZnode{broker, isOurs, stat.EphemeralOwner}
 	}
 	return all, nil
 }

@@ -53,7 +53,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 		}
 		return created, nil
 	}
-	err = s.change(func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, err error) {
+	err = s.decideAndWrite(func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, err error) {
 		records, epoch, err = c.RegisterBroker(m, *r, created)
 		if err == nil && epoch < created {
 			// The same process has registered in a new session. The other brokers know it by the epoch of the new znode.

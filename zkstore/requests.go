@@ -33,7 +33,7 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 		return s.alterPartition(ctx, r)
 	case *kmsg.AllocateProducerIDsRequest:
 		resp := r.ResponseKind().(*kmsg.AllocateProducerIDsResponse)
-		block, err := command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
+		block, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
 			return c.AllocateProducerIDs(m, r.BrokerID, r.BrokerEpoch)
 		})
 		resp.ErrorCode, resp.ProducerIDStart, resp.ProducerIDLen = codeOf(err), block.First, block.Count
@@ -78,7 +78,7 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 			in.Partitions = append(in.Partitions, change)
 		}
 	}
-	results, err := command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+	results, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, in)
 	})
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
 	defer cancel()
 	for {
-		result, err := command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+		result, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 			epoch := r.BrokerEpoch
 			if b := m.Broker(r.BrokerID); b != nil && r.Version < 2 {
 				epoch = b.Epoch
@@ -140,10 +140,10 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	}
 }
 
-// obey returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
+// checkController returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
 // meant for an earlier registration of this broker. If it comes from a newer controller, obey records that controller in the
 // image. The caller must hold mu.
-func (s *Store) obey(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
+func (s *Store) checkController(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
 	switch known := s.Image().ControllerEpoch(); {
 	case brokerEpoch >= 0 && brokerEpoch < s.brokerEpoch:
 		return protocol.ErrStaleBrokerEpoch
@@ -173,7 +173,7 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.obey(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 2, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 2, r.BrokerEpoch), r.IsKRaftController)
 	resp.ErrorCode = int16(code)
 	var commands []metadata.ReplicaCommand
 	var names []string
@@ -195,7 +195,7 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 			resp.ErrorCode = int16(code)
 		}
 	}
-	errs := s.follower(code, commands)
+	errs := s.executeReplicaCommands(code, commands)
 	if code == protocol.None {
 		s.replaced.Store(false)
 	}
@@ -217,9 +217,9 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	return resp
 }
 
-// follower executes the controller's commands for this broker's replicas, and returns an error code for each. If the first
+// executeReplicaCommands executes the controller's commands for this broker's replicas, and returns an error code for each. If the first
 // argument is an error, the whole request was refused: no command is executed, and each gets that code.
-func (s *Store) follower(refused protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
+func (s *Store) executeReplicaCommands(refused protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
 	codes := make([]protocol.ErrorCode, len(commands))
 	var kept []metadata.ReplicaCommand
 	var places []int
@@ -290,7 +290,7 @@ func (s *Store) readTopicConfigs(names []string) error {
 		return err
 	}
 	r := s.reader()
-	records, err := each(names, func(name string) ([]metadata.Record, error) {
+	records, err := readEach(names, func(name string) ([]metadata.Record, error) {
 		return r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	})
 	if err != nil {
@@ -322,9 +322,9 @@ func (s *Store) stopReplica(r *kmsg.StopReplicaRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.obey(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 1, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 1, r.BrokerEpoch), r.IsKRaftController)
 	resp.ErrorCode = int16(code)
-	for i, code := range s.follower(code, commands) {
+	for i, code := range s.executeReplicaCommands(code, commands) {
 		resp.Partitions = append(resp.Partitions, kmsg.StopReplicaResponsePartition{Topic: commands[i].Topic, Partition: commands[i].Partition, ErrorCode: int16(code)})
 	}
 	return resp
@@ -354,7 +354,7 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.obey(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
 	if code == protocol.None {
 		if err := s.takeMetadata(r.LiveBrokers, topics); err != nil {
 			s.logger.Error("Cannot apply the metadata update from the controller", "err", err)

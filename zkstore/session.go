@@ -34,7 +34,7 @@ type session struct {
 	chroot string
 	dead   atomic.Bool
 	ended  chan struct{} // closed when the session has ended
-	lease  lease
+	lease  sessionLease
 
 	attempts atomic.Int32 // connection attempts since the last successful one
 
@@ -72,7 +72,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	var failure atomic.Pointer[error] // error of the last connection attempt
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
-		zk.WithHostProvider(&hosts{}),
+		zk.WithHostProvider(&hostProvider{}),
 		zk.WithEventCallback(func(e zk.Event) {
 			switch {
 			case e.Type != zk.EventSession:
@@ -217,8 +217,8 @@ func (s *session) sync(path string) error {
 	})
 }
 
-// await is like get, but if the znode does not exist, it watches for its creation.
-func (s *session) await(path string) (data []byte, stat *zk.Stat, err error) {
+// getOrWatch is like get, but if the znode does not exist, it watches for its creation.
+func (s *session) getOrWatch(path string) (data []byte, stat *zk.Stat, err error) {
 	for {
 		there := false
 		err = s.read(func() (err error) {
@@ -280,8 +280,8 @@ func (s *session) multi(operations ...any) ([]zk.MultiResponse, error) {
 // lost before the answer.
 var errUnknown = errors.New("the connection to ZooKeeper was lost during a write")
 
-// ensure creates the given znodes and their parents, if they do not exist.
-func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) error {
+// ensurePaths creates the given znodes and their parents, if they do not exist.
+func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string) error {
 	var all []string // parents first
 	for _, path := range paths {
 		path = s.chroot + path
@@ -294,7 +294,7 @@ func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) err
 	slices.Sort(all)
 	all = slices.Compact(all)
 	for {
-		missing, err := s.missing(all)
+		missing, err := s.missingPaths(all)
 		if err != nil || len(missing) == 0 {
 			return err
 		}
@@ -317,8 +317,8 @@ func (s *session) ensure(aclFor func(path string) []zk.ACL, paths ...string) err
 	}
 }
 
-// missing returns the paths that do not exist, in the order given.
-func (s *session) missing(paths []string) (missing []string, err error) {
+// missingPaths returns the paths that do not exist, in the order given.
+func (s *session) missingPaths(paths []string) (missing []string, err error) {
 	is := make([]bool, len(paths))
 	errs := make([]error, len(paths))
 	var wg sync.WaitGroup

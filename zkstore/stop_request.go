@@ -31,7 +31,7 @@ func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, 
 	request.Version = 3
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
 	request.UnknownTags.Set(stopRequestTag, nil)
-	answer, err := s.ask(ctx, request)
+	answer, err := s.askController(ctx, request)
 	if err != nil {
 		return result, err
 	}
@@ -68,7 +68,7 @@ func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
 // answerStopRequest decides, as the controller, whether another broker may stop.
 func (s *Store) answerStopRequest(ctx context.Context, r *kmsg.AlterPartitionRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.AlterPartitionResponse)
-	reason, err := command(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
+	reason, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
 		return c.RequestStop(m, r.BrokerID, r.BrokerEpoch)
 	})
 	resp.ErrorCode = codeOf(err)

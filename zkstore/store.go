@@ -98,12 +98,12 @@ type Store struct {
 	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
 	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
 	// directors has an entry for each other broker, while this broker is the controller.
-	directors map[int32]*director
+	directors map[int32]*brokerUpdater
 	// progress is closed and replaced when a broker acknowledges an image.
 	progress chan struct{}
 	// inOrder is true once this controller has completed what the previous one left unfinished.
 	inOrder   bool
-	deletions map[string]*deletion // topic deletions in progress, by topic name
+	deletions map[string]*deletedTopic // topic deletions in progress, by topic name
 	// The field reassigning identifies the last reassignment request of an admin tool that this controller has started. It
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassigning int64
@@ -113,8 +113,8 @@ type Store struct {
 // errNotController says that another controller has taken over.
 var errNotController = errors.New("another broker is the controller")
 
-// complete sets the defaults.
-func (opts *Options) complete() {
+// setDefaults sets the defaults.
+func (opts *Options) setDefaults() {
 	opts.SessionTimeout = cmp.Or(opts.SessionTimeout, 18*time.Second)
 	opts.ConnectTimeout = cmp.Or(opts.ConnectTimeout, opts.SessionTimeout)
 	opts.RebalanceInterval = cmp.Or(opts.RebalanceInterval, 300*time.Second)
@@ -123,11 +123,11 @@ func (opts *Options) complete() {
 
 // Open connects to ZooKeeper, becomes the cluster's controller if there is none, and reads all metadata.
 func Open(ctx context.Context, opts Options) (*Store, error) {
-	opts.complete()
+	opts.setDefaults()
 	opts.Controller.LocalBroker = opts.NodeID
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(metadata.EmptyImage()), failed: make(chan error, 1), link: newControllerLink(),
-		closing: make(chan struct{}), controller: controller.New(opts.Controller), lastChange: map[string]int{}, directors: map[int32]*director{},
-		progress: make(chan struct{}), deletions: map[string]*deletion{}, balancing: time.NewTimer(opts.RebalanceInterval)}
+		closing: make(chan struct{}), controller: controller.New(opts.Controller), lastChange: map[string]int{}, directors: map[int32]*brokerUpdater{},
+		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balancing: time.NewTimer(opts.RebalanceInterval)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastSession = readSessionFile(opts.SessionFile)
@@ -137,7 +137,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		}
 		return nil, err
 	}
-	s.wg.Go(s.follow)
+	s.wg.Go(s.watchLoop)
 	return s, nil
 }
 
@@ -207,7 +207,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	for resource := acl.TopicResource; resource <= acl.UserResource; resource++ {
 		paths = append(paths, aclPath+"/"+resource.Name(), prefixedACLPath+"/"+resource.Name())
 	}
-	if err := s.session.ensure(s.aclFor, paths...); err != nil {
+	if err := s.session.ensurePaths(s.aclFor, paths...); err != nil {
 		return err
 	}
 	clusterID, err := s.clusterID()
@@ -244,7 +244,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 }
 
 func (s *Store) reader() *reader {
-	r := &reader{session: s.session, image: s.Image(), readable: s.readable, isDeleted: func(topic string) bool { return s.deletions[topic] != nil }}
+	r := &reader{session: s.session, image: s.Image(), readable: s.decryptPasswords, isDeleted: func(topic string) bool { return s.deletions[topic] != nil }}
 	if s.leads.Load() {
 		s.takeCare(r)
 	}
@@ -259,7 +259,7 @@ func (s *Store) reader() *reader {
 // takeCare lets a reader add missing ids and znodes to topics, which only the controller may do.
 func (s *Store) takeCare(r *reader) {
 	r.giveID = s.giveID
-	r.prepare = func(path string) error { return s.session.ensure(s.aclFor, path+"/partitions") }
+	r.prepare = func(path string) error { return s.session.ensurePaths(s.aclFor, path+"/partitions") }
 }
 
 // giveID writes an id into the znode of a topic that has none. It uses the topic's id in the image if there is one, and
@@ -307,7 +307,7 @@ func (s *Store) clusterID() (string, error) {
 			}
 			return node.ID, nil
 		}
-		if err := s.session.ensure(s.aclFor, "/cluster"); err != nil {
+		if err := s.session.ensurePaths(s.aclFor, "/cluster"); err != nil {
 			return "", err
 		}
 		id := s.opts.ClusterID
@@ -356,10 +356,10 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 			commands[i].Delete = false
 		}
 	}
-	s.command(image, commands)
+	s.commandLocalReplicas(image, commands)
 	s.publisher.Publish(delta, image)
 	if delta.Controller {
-		s.link.abandoned()
+		s.link.cancelRequest()
 	}
 	if s.leads.Load() && len(delta.Brokers) > 0 {
 		s.keepDirectors()
@@ -374,9 +374,9 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 // caught up only when its image version has reached its epoch.
 func (s *Store) nextVersion() int64 { return max(s.Image().Version()+1, s.registered) }
 
-// change makes a decision based on the newest image, writes the result to ZooKeeper and publishes it. If ZooKeeper has
+// decideAndWrite makes a decision based on the newest image, writes the result to ZooKeeper and publishes it. If ZooKeeper has
 // changed since the image was built, it reads the change and decides again. The caller must hold mu.
-func (s *Store) change(decide decision) error {
+func (s *Store) decideAndWrite(decide decision) error {
 	for range 5 {
 		image := s.Image()
 		records, err := decide(s.controller, image, s.nextVersion())
@@ -437,17 +437,17 @@ func (s *Store) change(decide decision) error {
 func (s *Store) reload() error {
 	r := s.reader()
 	if !s.leads.Load() {
-		records, err := r.settings()
+		records, err := r.readSettings()
 		if err != nil {
 			return err
 		}
 		return s.apply(records)
 	}
-	records, err := r.everything()
+	records, err := r.readAll()
 	if err != nil {
 		return err
 	}
-	changed, err := r.known()
+	changed, err := r.rereadKnownTopics()
 	if err != nil {
 		return err
 	}
@@ -464,8 +464,8 @@ func (s *Store) isLastSession(stat *zk.Stat) bool {
 // possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
 func (s *Store) MayBeReplaced() bool { return s.replaced.Load() || !s.current.Load().lease.isSure() }
 
-// command carries out commands for this broker's own replicas.
-func (s *Store) command(image *metadata.Image, commands []metadata.ReplicaCommand) {
+// commandLocalReplicas carries out commands for this broker's own replicas.
+func (s *Store) commandLocalReplicas(image *metadata.Image, commands []metadata.ReplicaCommand) {
 	if s.carryOut != nil && len(commands) > 0 {
 		s.carryOut(image, commands)
 	}
@@ -479,7 +479,7 @@ func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []erro
 	s.carryOut = f
 	if s.leads.Load() {
 		image := s.Image()
-		s.command(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
+		s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
 	}
 }
 
@@ -511,17 +511,19 @@ func (s *Store) byController(decide decision) decision {
 	}
 }
 
-// changeAsController is like Store.change, but fails unless this broker is the controller. The caller must hold mu.
-func (s *Store) changeAsController(decide decision) error { return s.change(s.byController(decide)) }
+// changeAsController is like Store.decideAndWrite, but fails unless this broker is the controller. The caller must hold mu.
+func (s *Store) changeAsController(decide decision) error {
+	return s.decideAndWrite(s.byController(decide))
+}
 
 // runAnywhere is like Store.run, but for changes that any broker may write to ZooKeeper itself.
 func (s *Store) runAnywhere(ctx context.Context, decide decision) error {
-	return s.locked(ctx, func() error { return s.change(decide) })
+	return s.withLock(ctx, func() error { return s.decideAndWrite(decide) })
 }
 
-// locked calls f with mu held. It returns as soon as ctx ends, because the goroutine that holds mu may be blocked on
+// withLock calls f with mu held. It returns as soon as ctx ends, because the goroutine that holds mu may be blocked on
 // ZooKeeper. After a timeout, f may still be running.
-func (s *Store) locked(ctx context.Context, f func() error) error {
+func (s *Store) withLock(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}

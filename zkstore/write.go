@@ -61,7 +61,7 @@ func (t *transaction) put(path string, data []byte, read func(*reader) ([]metada
 	case stat != nil:
 		t.set(path, data, stat.Version)
 	default:
-		t.err = errors.Join(t.err, t.store.session.ensure(t.store.aclFor, parent(path)))
+		t.err = errors.Join(t.err, t.store.session.ensurePaths(t.store.aclFor, parent(path)))
 		t.create(path, data)
 	}
 }
@@ -103,10 +103,10 @@ func (s *Store) write(delta *metadata.Delta) error {
 		t.topic(after, topic)
 		t.create(topicsPath+"/"+topic.Name+"/partitions", nil)
 	}
-	t.partitions(delta, created)
-	t.configs(delta, func(topic string) bool { return deleted[topic] || created[topic] })
-	t.acls(delta)
-	t.tokens(delta)
+	t.writePartitions(delta, created)
+	t.writeConfigs(delta, func(topic string) bool { return deleted[topic] || created[topic] })
+	t.writeACLs(delta)
+	t.writeTokens(delta)
 	if next := after.NextProducerID(); next != delta.Before.NextProducerID() {
 		t.put(producerIDsPath, encode(&producerIDsNode{Version: 1, Broker: s.opts.NodeID,
 			BlockStart: strconv.FormatInt(delta.Before.NextProducerID(), 10), BlockEnd: strconv.FormatInt(next-1, 10)}), (*reader).producerIDs)
@@ -139,8 +139,8 @@ func (t *transaction) topic(image *metadata.Image, topic *metadata.Topic) {
 	t.create(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)))
 }
 
-// partitions writes new and changed partitions. The version of a state znode is the partition epoch.
-func (t *transaction) partitions(delta *metadata.Delta, created map[string]bool) {
+// writePartitions writes new and changed partitions. The version of a state znode is the partition epoch.
+func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]bool) {
 	epoch := delta.After.ControllerEpoch()
 	assigned := map[string]*metadata.Topic{}
 	assign := func(topic *metadata.Topic) { t.set(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)), -1) }
@@ -157,7 +157,7 @@ func (t *transaction) partitions(delta *metadata.Delta, created map[string]bool)
 			t.create(path, nil)
 			t.create(path+"/state", state)
 		case p.Before.PartitionEpoch < 0: // assigned by another program, and never online
-			t.err = errors.Join(t.err, t.store.session.ensure(t.store.aclFor, path))
+			t.err = errors.Join(t.err, t.store.session.ensurePaths(t.store.aclFor, path))
 			t.create(path+"/state", state)
 		default:
 			for version := p.Before.PartitionEpoch; version < p.After.PartitionEpoch; version++ {
@@ -174,8 +174,8 @@ func (t *transaction) partitions(delta *metadata.Delta, created map[string]bool)
 	}
 }
 
-// configs writes the maps of settings, quotas and SCRAM credentials that changed.
-func (t *transaction) configs(delta *metadata.Delta, isDone func(topic string) bool) {
+// writeConfigs writes the maps of settings, quotas and SCRAM credentials that changed.
+func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic string) bool) {
 	maps := map[string]map[string]string{}
 	for _, resource := range delta.Configs {
 		if path, ok := configPathOf(resource); ok && !(resource.Type == metadata.TopicResource && isDone(resource.Name)) {
@@ -204,13 +204,13 @@ func (t *transaction) configs(delta *metadata.Delta, isDone func(topic string) b
 		if config == nil {
 			config = map[string]string{}
 		}
-		config, err := t.store.encrypted(path, config)
+		config, err := t.store.encryptPasswords(path, config)
 		t.err = errors.Join(t.err, err)
 		data := encode(&configNode{Version: 1, Config: config})
 		if len(config) == 0 && t.mayRemove(path) {
 			data = nil
 		}
-		t.put(configPath+"/"+path, data, func(r *reader) ([]metadata.Record, error) { return r.entity(path) })
+		t.put(configPath+"/"+path, data, func(r *reader) ([]metadata.Record, error) { return r.readEntity(path) })
 		t.notifyChange(configChangesPath+"/config_change_", encode(&changeNode{Version: 2, EntityPath: path}))
 	}
 }
@@ -242,8 +242,8 @@ func quotaText(key string, value float64) string {
 	return text
 }
 
-// acls rewrites the znode of every resource whose ACLs have changed.
-func (t *transaction) acls(delta *metadata.Delta) {
+// writeACLs rewrites the znode of every resource whose ACLs have changed.
+func (t *transaction) writeACLs(delta *metadata.Delta) {
 	changed := map[aclResource]*aclNode{}
 	for _, a := range slices.Concat(delta.ACLsAdded, delta.ACLsRemoved) {
 		changed[resourceOf(a)] = &aclNode{Version: 1}
@@ -271,13 +271,13 @@ func (t *transaction) acls(delta *metadata.Delta) {
 	}
 }
 
-func (t *transaction) tokens(delta *metadata.Delta) {
+func (t *transaction) writeTokens(delta *metadata.Delta) {
 	for _, id := range delta.DelegationTokens {
 		var data []byte
 		if token := delta.After.DelegationToken(id); token != nil {
 			data = encode(tokenNodeOf(token))
 		}
-		t.put(tokensPath+"/"+id, data, func(r *reader) ([]metadata.Record, error) { return r.token(id) })
+		t.put(tokensPath+"/"+id, data, func(r *reader) ([]metadata.Record, error) { return r.readToken(id) })
 		t.notifyChange(tokenChangesPath+"/token_change_", []byte(id))
 	}
 }

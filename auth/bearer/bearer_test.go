@@ -141,8 +141,8 @@ type fixedKeys struct {
 	missed []string
 }
 
-func (f *fixedKeys) KeySet() *KeySet      { return f.set }
-func (f *fixedKeys) Missing(keyID string) { f.missed = append(f.missed, keyID) }
+func (f *fixedKeys) KeySet() *KeySet             { return f.set }
+func (f *fixedKeys) RequestRefresh(keyID string) { f.missed = append(f.missed, keyID) }
 
 func testValidator(t testing.TB, change func(*Options)) (*Validator, *fixedKeys) {
 	t.Helper()
@@ -423,7 +423,7 @@ func TestKeysOutliveOutages(t *testing.T) {
 			t.Fatal(err)
 		}
 		tr.set(nil, errors.New("down"))
-		if err := s.Load(t.Context()); err == nil || s.KeySet() != nil || !s.Fetched().IsZero() {
+		if err := s.Load(t.Context()); err == nil || s.KeySet() != nil || !s.FetchedAt().IsZero() {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -501,9 +501,9 @@ func TestUnknownKeyIDsRefreshSeldom(t *testing.T) {
 		// A client sends tokens with made-up key ids.
 		before := tr.count()
 		for i := range 10_000 {
-			s.Missing(fmt.Sprint(i))
-			s.Missing("same")
-			s.Missing(strings.Repeat("x", 2000))
+			s.RequestRefresh(fmt.Sprint(i))
+			s.RequestRefresh("same")
+			s.RequestRefresh(strings.Repeat("x", 2000))
 			time.Sleep(12 * time.Millisecond) // two minutes in all
 		}
 		synctest.Wait()

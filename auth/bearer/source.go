@@ -117,8 +117,8 @@ func isLoopback(host string) bool {
 // KeySet returns the keys that were fetched last, nil before the first fetch.
 func (s *KeySource) KeySet() *KeySet { return s.keys.Load() }
 
-// Fetched returns when the keys were last fetched, or the zero time if they never were. It is used for metrics.
-func (s *KeySource) Fetched() time.Time {
+// FetchedAt returns when the keys were last fetched, or the zero time if they never were. It is used for metrics.
+func (s *KeySource) FetchedAt() time.Time {
 	if at := s.fetched.Load(); at != 0 {
 		return time.Unix(at, 0)
 	}
@@ -184,7 +184,7 @@ func (s *KeySource) Run(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.o.Logger.Warn("the issuer's keys could not be refreshed", "err", err, "retryMs", backoff.Milliseconds(), "fetched", s.Fetched())
+			s.o.Logger.Warn("the issuer's keys could not be refreshed", "err", err, "retryMs", backoff.Milliseconds(), "fetched", s.FetchedAt())
 			wait, backoff = backoff, min(2*backoff, s.o.RetryBackoffMax)
 			continue
 		}
@@ -192,9 +192,9 @@ func (s *KeySource) Run(ctx context.Context) {
 	}
 }
 
-// Missing requests a refresh because a token names an unknown key. It does nothing if the same id
+// RequestRefresh requests a refresh because a token names an unknown key. It does nothing if the same id
 // requested one within missingAgain, or any id did within missingPause.
-func (s *KeySource) Missing(keyID string) {
+func (s *KeySource) RequestRefresh(keyID string) {
 	if len(keyID) > missingIDBytes {
 		return
 	}

@@ -40,10 +40,10 @@ func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
 		u.Now = time.Now
 	}
 	now := u.Now()
-	if issued, ok, err := moment(t.claims, "iat"); err != nil || ok && issued.After(now.Add(u.ClockSkew)) {
+	if issued, ok, err := parseNumericDate(t.claims, "iat"); err != nil || ok && issued.After(now.Add(u.ClockSkew)) {
 		return auth.BearerToken{}, errors.New("the token is from the future")
 	}
-	token, err := judge(t.claims, u.PrincipalClaim, u.ScopeClaim, now, u.ClockSkew, false)
+	token, err := checkTimeClaims(t.claims, u.PrincipalClaim, u.ScopeClaim, now, u.ClockSkew, false)
 	if err != nil {
 		return auth.BearerToken{}, err
 	}

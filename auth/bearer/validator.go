@@ -17,8 +17,8 @@ import (
 type Keys interface {
 	// KeySet returns the keys, nil if there are none yet.
 	KeySet() *KeySet
-	// Missing is called when a token refers to a key that is not in the key set.
-	Missing(keyID string)
+	// RequestRefresh is called when a token refers to a key that is not in the key set.
+	RequestRefresh(keyID string)
 }
 
 // Options are the conditions that a valid token has to meet.
@@ -85,7 +85,7 @@ func (v *Validator) ValidateBearer(text string) (auth.BearerToken, error) {
 	if err := v.checkParties(t.claims); err != nil {
 		return auth.BearerToken{}, err
 	}
-	return judge(t.claims, v.o.SubClaim, v.o.ScopeClaim, v.o.Now(), v.skew, true)
+	return checkTimeClaims(t.claims, v.o.SubClaim, v.o.ScopeClaim, v.o.Now(), v.skew, true)
 }
 
 func (v *Validator) verify(t *token) error {
@@ -95,11 +95,11 @@ func (v *Validator) verify(t *token) error {
 	}
 	set := v.o.Keys.KeySet()
 	if set == nil {
-		v.o.Keys.Missing(t.keyID)
+		v.o.Keys.RequestRefresh(t.keyID)
 		return errors.New("the issuer's keys have not been fetched yet")
 	}
 	if t.keyID != "" && !set.hasKey(t.keyID) {
-		v.o.Keys.Missing(t.keyID)
+		v.o.Keys.RequestRefresh(t.keyID)
 		return fmt.Errorf("the issuer has no key %.100q", t.keyID)
 	}
 	for _, k := range set.candidates(t, a) {
@@ -114,7 +114,7 @@ func (v *Validator) checkParties(claims map[string]any) error {
 	if issuer, _ := claims["iss"].(string); v.o.Issuer != "" && issuer != v.o.Issuer {
 		return fmt.Errorf("the token has the unexpected issuer %.200q", issuer)
 	}
-	audience, err := texts(claims["aud"])
+	audience, err := parseStringList(claims["aud"])
 	switch {
 	case err != nil:
 		return errors.New("the token's audience is malformed")
@@ -124,17 +124,17 @@ func (v *Validator) checkParties(claims map[string]any) error {
 	return nil
 }
 
-// judge checks the time claims (exp, iat, nbf) and returns the token with its subject and scope.
-func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
-	expires, hasExpires, err := moment(claims, "exp")
+// checkTimeClaims checks the time claims (exp, iat, nbf) and returns the token with its subject and scope.
+func checkTimeClaims(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
+	expires, hasExpires, err := parseNumericDate(claims, "exp")
 	if err != nil || !hasExpires {
 		return auth.BearerToken{}, errors.New("the token's exp claim is missing or invalid")
 	}
-	issued, hasIssued, err := moment(claims, "iat")
+	issued, hasIssued, err := parseNumericDate(claims, "iat")
 	if err != nil || needIssuedAt && !hasIssued {
 		return auth.BearerToken{}, errors.New("the token's iat claim is invalid")
 	}
-	notBefore, hasNotBefore, err := moment(claims, "nbf")
+	notBefore, hasNotBefore, err := parseNumericDate(claims, "nbf")
 	switch {
 	case err != nil:
 		return auth.BearerToken{}, errors.New("the token's nbf claim is invalid")
@@ -151,7 +151,7 @@ func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, sk
 	if !ok || sub == "" || strings.ContainsFunc(sub, unicode.IsControl) {
 		return auth.BearerToken{}, fmt.Errorf("the token's %s claim is missing or invalid", subClaim)
 	}
-	scope, err := texts(claims[scopeClaim])
+	scope, err := parseStringList(claims[scopeClaim])
 	if err != nil {
 		return auth.BearerToken{}, fmt.Errorf("the token's %s claim is missing or invalid", scopeClaim)
 	}
@@ -162,8 +162,8 @@ func judge(claims map[string]any, subClaim, scopeClaim string, now time.Time, sk
 	return auth.BearerToken{Principal: sub, ExpiresAt: expires, Scope: scopes}, nil
 }
 
-// moment reads a NumericDate: seconds since 1970, whose fraction is dropped as Kafka does.
-func moment(claims map[string]any, name string) (time.Time, bool, error) {
+// parseNumericDate reads a NumericDate: seconds since 1970, whose fraction is dropped as Kafka does.
+func parseNumericDate(claims map[string]any, name string) (time.Time, bool, error) {
 	value, ok := claims[name]
 	if !ok {
 		return time.Time{}, false, nil
@@ -179,8 +179,8 @@ func moment(claims map[string]any, name string) (time.Time, bool, error) {
 	return time.Unix(int64(seconds), 0), true, nil
 }
 
-// texts reads a claim that is a string, a list of strings, or absent.
-func texts(value any) ([]string, error) {
+// parseStringList reads a claim that is a string, a list of strings, or absent.
+func parseStringList(value any) ([]string, error) {
 	switch v := value.(type) {
 	case nil:
 		return nil, nil

@@ -58,7 +58,7 @@ type securityContext struct {
 // accept checks an initial token. The client has to have a ticket for this service and to prove,
 // with the authenticator, that it knows the ticket's session key.
 func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error) {
-	inner, err := unframe(token)
+	inner, err := unframeInitialToken(token)
 	if err != nil {
 		return securityContext{}, err
 	}
@@ -89,7 +89,7 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 		}
 		c.key = authenticator.SubKey
 	}
-	if c.mutual, err = m.checksum(authenticator.Cksum); err != nil {
+	if c.mutual, err = m.parseChecksum(authenticator.Cksum); err != nil {
 		return securityContext{}, err
 	}
 	// This comes last, so that only valid authenticators are remembered.
@@ -102,10 +102,10 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 	return c, nil
 }
 
-// unframe takes the framing of RFC 2743 off an initial token:
+// unframeInitialToken takes the framing of RFC 2743 off an initial token:
 //
 //	60 <DER length> <mechanism> 01 00 <AP-REQ>
-func unframe(token []byte) ([]byte, error) {
+func unframeInitialToken(token []byte) ([]byte, error) {
 	var raw asn1.RawValue
 	if len(token) == 0 || token[0] != 0x60 {
 		return nil, errors.New("not a GSSAPI initial token")
@@ -123,8 +123,8 @@ func unframe(token []byte) ([]byte, error) {
 	return inner, nil
 }
 
-// frame puts the framing of RFC 2743 around a context token.
-func frame(id, inner []byte) []byte {
+// frameContextToken puts the framing of RFC 2743 around a context token.
+func frameContextToken(id, inner []byte) []byte {
 	body := slices.Concat(mechanismOID, id, inner)
 	return slices.Concat([]byte{0x60}, asn1tools.MarshalLengthBytes(len(body)), body)
 }
@@ -155,7 +155,7 @@ func (m *Mechanism) openTicket(request *messages.APReq, peer auth.Peer) (*messag
 }
 
 func (m *Mechanism) decryptTicket(t *messages.Ticket) ([]byte, error) {
-	keys := m.keys.Load().candidates(t.EncPart.EType, t.EncPart.KVNO)
+	keys := m.keys.Load().candidateKeys(t.EncPart.EType, t.EncPart.KVNO)
 	for _, key := range keys {
 		if plain, err := decrypt(t.EncPart.Cipher, key, usageTicket); err == nil {
 			return plain, nil
@@ -232,16 +232,16 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 	if len(parts) == 2 {
 		n.Host = parts[1]
 	}
-	if !component(n.Service) || !component(n.Realm) || len(parts) == 2 && !component(n.Host) {
+	if !isValidComponent(n.Service) || !isValidComponent(n.Realm) || len(parts) == 2 && !isValidComponent(n.Host) {
 		return Name{}, fmt.Errorf("the client's name %.100q in realm %.100q is malformed", parts, n.Realm)
 	}
 	return n, nil
 }
 
-// checksum reads the checksum field of the authenticator. In GSSAPI this field holds flags and not a checksum:
+// parseChecksum reads the checksum field of the authenticator. In GSSAPI this field holds flags and not a checksum:
 //
 //	16 (4 bytes, little-endian) | hash of the channel bindings (16) | flags (4) | ...
-func (m *Mechanism) checksum(sum types.Checksum) (mutual bool, err error) {
+func (m *Mechanism) parseChecksum(sum types.Checksum) (mutual bool, err error) {
 	if sum.CksumType != checksumGSSAPI || len(sum.Checksum) < 24 || binary.LittleEndian.Uint32(sum.Checksum) != 16 {
 		return false, errors.New("the authenticator's checksum is not a GSSAPI checksum")
 	}
@@ -267,5 +267,5 @@ func (c *securityContext) reply(sequence uint64) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the AP-REP: %w", err)
 	}
-	return frame(tokenAPRep, asn1tools.AddASNAppTag(answer, asnAppTag.APREP)), nil
+	return frameContextToken(tokenAPRep, asn1tools.AddASNAppTag(answer, asnAppTag.APREP)), nil
 }

@@ -178,7 +178,7 @@ func TestAuthenticatorIsAcceptedOnce(t *testing.T) {
 
 // Each listener has a mechanism of its own. An authenticator that was read off one listener must not work on another.
 func TestAuthenticatorIsAcceptedOnceOnAllListeners(t *testing.T) {
-	kt, seen := testKeytab(t, 18), NewReplays()
+	kt, seen := testKeytab(t, 18), NewReplayCache()
 	share := func(o *Options) { o.Replays = seen }
 	clear, encrypted := testMechanism(t, kt, share), testMechanism(t, kt, share)
 	token := newInitiator(t, kt, 18).request(t)

@@ -85,11 +85,11 @@ func NewClient(o ClientOptions) (*Client, error) {
 }
 
 // Close forgets all keys.
-func (c *Client) Close() { c.current().Destroy() }
+func (c *Client) Close() { c.withCurrentKeys().Destroy() }
 
-// current returns a client with the keys that are in the key table now, because keys are renewed while brokers run. If the
+// withCurrentKeys returns a client with the keys that are in the key table now, because keys are renewed while brokers run. If the
 // table is not valid, the old keys stay in use.
-func (c *Client) current() *client.Client {
+func (c *Client) withCurrentKeys() *client.Client {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.options.Keytab == "" {
@@ -128,7 +128,7 @@ func (c *Client) Authenticate(_ context.Context, address string) (sasl.Session, 
 // Begin gets a ticket for the broker on a host and returns the first token. Like Java's clients, it does not request mutual
 // authentication: TLS authenticates the broker.
 func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
-	krb := c.current()
+	krb := c.withCurrentKeys()
 	ticket, key, err := krb.GetServiceTicket(c.options.ServiceName + "/" + host)
 	if err != nil {
 		return nil, nil, fmt.Errorf("get a ticket for %s/%s: %w", c.options.ServiceName, host, err)
@@ -149,7 +149,7 @@ func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return &ClientSession{key: key}, frame(tokenAPReq, der), nil
+	return &ClientSession{key: key}, frameContextToken(tokenAPReq, der), nil
 }
 
 // Challenge implements sasl.Session. The first call takes the broker's offer of security layers and chooses none, because

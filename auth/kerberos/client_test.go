@@ -68,7 +68,7 @@ func TestClientLogsInWithKeyTableOrTicketCache(t *testing.T) {
 
 func TestClientRefusesChangedOffer(t *testing.T) {
 	key := randomKey(t, 18)
-	good, err := wrap(noSecurityLayer, key, 7)
+	good, err := wrapToken(noSecurityLayer, key, 7)
 	if err != nil {
 		t.Fatal(err)
 	}

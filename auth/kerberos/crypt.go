@@ -50,12 +50,12 @@ const (
 	wrapAcceptorSubkey = 0x04
 )
 
-// wrap builds the per-message token of RFC 4121 §4.2.6.2 around a payload, with a checksum but without encryption:
+// wrapToken builds the per-message token of RFC 4121 §4.2.6.2 around a payload, with a checksum but without encryption:
 //
 //	05 04 | flags | ff | checksum length | rotation 0 | sequence number | payload | checksum
 //
 // The checksum is over payload and header, with checksum length and rotation zero.
-func wrap(payload []byte, key types.EncryptionKey, sequence uint64) ([]byte, error) {
+func wrapToken(payload []byte, key types.EncryptionKey, sequence uint64) ([]byte, error) {
 	token := binary.BigEndian.AppendUint64([]byte{5, 4, wrapSentByAcceptor, 0xff, 0, 0, 0, 0}, sequence)
 	sum, err := wrapChecksum(payload, token, key, usageAcceptorSeal)
 	if err != nil {
@@ -94,7 +94,7 @@ func unwrap(token []byte, key types.EncryptionKey) ([]byte, error) {
 	extra := int(binary.BigEndian.Uint16(token[4:]))
 	body := rotateBack(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))
 	if flags&wrapSealed != 0 {
-		return unseal(token[:wrapHeaderSize], body, extra, key)
+		return decryptWrapToken(token[:wrapHeaderSize], body, extra, key)
 	}
 	if extra > len(body) {
 		return nil, errors.New("the checksum is longer than the token")
@@ -110,8 +110,8 @@ func unwrap(token []byte, key types.EncryptionKey) ([]byte, error) {
 	return payload, nil
 }
 
-// unseal decrypts the body of a token, which holds payload, filler, and the header again.
-func unseal(header, body []byte, filler int, key types.EncryptionKey) ([]byte, error) {
+// decryptWrapToken decrypts the body of a token, which holds payload, filler, and the header again.
+func decryptWrapToken(header, body []byte, filler int, key types.EncryptionKey) ([]byte, error) {
 	plain, err := decrypt(body, key, usageInitiatorSeal)
 	if err != nil {
 		return nil, err

@@ -153,7 +153,7 @@ func (i *initiator) requestWith(t testing.TB, authenticator []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return frame(tokenAPReq, b)
+	return frameContextToken(tokenAPReq, b)
 }
 
 func (i *initiator) key() types.EncryptionKey {

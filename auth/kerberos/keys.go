@@ -71,9 +71,9 @@ func (n Name) components() []string {
 	return []string{n.Service}
 }
 
-// candidates returns the keys to try on a ticket: first the keys with the ticket's version, then the other keys of the same
+// candidateKeys returns the keys to try on a ticket: first the keys with the ticket's version, then the other keys of the same
 // encryption type, because not every KDC preserves the version number.
-func (keys serviceKeys) candidates(etype int32, version int) []types.EncryptionKey {
+func (keys serviceKeys) candidateKeys(etype int32, version int) []types.EncryptionKey {
 	var exact, others []types.EncryptionKey
 	for _, k := range keys {
 		switch {

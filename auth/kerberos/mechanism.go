@@ -32,7 +32,7 @@ type Options struct {
 	// ClockSkew is how far a client's clock may be off. The default is 5 minutes.
 	ClockSkew time.Duration
 	// Replays is the replay cache shared with other mechanisms of the same service. If it is nil, a new one is created.
-	Replays *Replays
+	Replays *ReplayCache
 	// Now defaults to time.Now.
 	Now func() time.Time
 }
@@ -47,7 +47,7 @@ type Mechanism struct {
 
 	keys    atomic.Pointer[serviceKeys]
 	keytab  atomic.Pointer[[sha256.Size]byte] // digest of the key table that the keys came from
-	replays *Replays
+	replays *ReplayCache
 }
 
 // New makes the mechanism. It fails if the key table has no usable key of the principal.
@@ -62,7 +62,7 @@ func New(options Options) (*Mechanism, error) {
 		replays: options.Replays,
 	}
 	if m.replays == nil {
-		m.replays = NewReplays()
+		m.replays = NewReplayCache()
 	}
 	if m.rules == nil {
 		return nil, errors.New("auth_to_local rules are missing")
@@ -107,13 +107,13 @@ func (*Mechanism) MaxTokenBytes() int { return maxTokenBytes }
 // Start begins an exchange.
 func (m *Mechanism) Start(peer auth.Peer) auth.Exchange { return &exchange{m: m, peer: peer} }
 
-// stage is what an exchange waits for.
-type stage int8
+// exchangeStage is what an exchange waits for.
+type exchangeStage int8
 
 const (
-	expectTicket stage = iota
-	expectEmpty        // after the AP-REP: the initiator sends an empty token, and our offer follows
-	expectChoice       // after our offer
+	expectTicket exchangeStage = iota
+	expectEmpty                // after the AP-REP: the initiator sends an empty token, and our offer follows
+	expectChoice               // after our offer
 	ended
 )
 
@@ -125,7 +125,7 @@ type exchange struct {
 	m    *Mechanism
 	peer auth.Peer
 
-	stage    stage
+	stage    exchangeStage
 	context  securityContext
 	user     string
 	sequence uint64 // sequence number of the next token that we send
@@ -156,14 +156,14 @@ func (e *exchange) step(token []byte) (auth.Step, error) {
 	e.stage = ended
 	switch at {
 	case expectTicket:
-		answer, err = e.ticket(token)
+		answer, err = e.handleTicket(token)
 	case expectEmpty:
 		if len(token) != 0 {
 			return auth.Step{}, fail("got a token of %d bytes, expected an empty one", len(token))
 		}
-		answer, err = e.offer()
+		answer, err = e.offerSecurityLayers()
 	case expectChoice:
-		return e.choice(token)
+		return e.handleLayerChoice(token)
 	default:
 		return auth.Step{}, fail("unexpected token after the exchange was complete")
 	}
@@ -181,9 +181,9 @@ func fail(format string, args ...any) *auth.Failure {
 	return &auth.Failure{Reason: fmt.Errorf(format, args...)}
 }
 
-// ticket handles the AP-REQ, which authenticates the client, and returns the next token: an AP-REP
+// handleTicket handles the AP-REQ, which authenticates the client, and returns the next token: an AP-REP
 // if the client asked for one, otherwise the offer of security layers.
-func (e *exchange) ticket(token []byte) ([]byte, error) {
+func (e *exchange) handleTicket(token []byte) ([]byte, error) {
 	context, err := e.m.accept(token, e.peer)
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func (e *exchange) ticket(token []byte) ([]byte, error) {
 	e.context = context
 	if !context.mutual {
 		e.sequence = context.initiatorSequence
-		return e.offer()
+		return e.offerSecurityLayers()
 	}
 	var random [4]byte
 	rand.Read(random[:])
@@ -207,8 +207,8 @@ func (e *exchange) ticket(token []byte) ([]byte, error) {
 	return answer, nil
 }
 
-func (e *exchange) offer() ([]byte, error) {
-	token, err := wrap(noSecurityLayer, e.context.key, e.sequence)
+func (e *exchange) offerSecurityLayers() ([]byte, error) {
+	token, err := wrapToken(noSecurityLayer, e.context.key, e.sequence)
 	if err != nil {
 		return nil, err
 	}
@@ -216,10 +216,10 @@ func (e *exchange) offer() ([]byte, error) {
 	return token, nil
 }
 
-// choice reads the client's last token: the security layer that it chose and the name that it wants to act under. That name
+// handleLayerChoice reads the client's last token: the security layer that it chose and the name that it wants to act under. That name
 // must be empty, the client's Kerberos principal, or its mapped user name. The name of this service is accepted too, because
 // kafka-python sends that. Whichever name it sends, the client is authenticated as its mapped user.
-func (e *exchange) choice(token []byte) (auth.Step, error) {
+func (e *exchange) handleLayerChoice(token []byte) (auth.Step, error) {
 	payload, err := unwrap(token, e.context.key)
 	if err != nil {
 		return auth.Step{}, &auth.Failure{Reason: fmt.Errorf("choice of a security layer: %w", err)}

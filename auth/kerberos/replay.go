@@ -9,24 +9,24 @@ import (
 
 const replayShards = 16
 
-// Replays remembers the authenticators of the last minutes, so that each can open only one
+// ReplayCache remembers the authenticators of the last minutes, so that each can open only one
 // session. Looking an authenticator up and storing it is one atomic step. All mechanisms of the
 // same service share one Replays: an authenticator that was sniffed from a listener without encryption
 // must not work on another listener either.
-type Replays struct {
+type ReplayCache struct {
 	limit  int // authenticators per client and shard; a shard holds twice as many in total
 	shards [replayShards]replayShard
 }
 
 type replayShard struct {
 	mu    sync.Mutex
-	seen  map[[16]byte]remembered
+	seen  map[[16]byte]replayEntry
 	of    map[uint64]int // number of entries in seen per client; never zero
 	sweep int64          // when expired entries are next deleted, in Unix nanoseconds
 }
 
-// remembered is what is kept of an authenticator.
-type remembered struct {
+// replayEntry is what is kept of an authenticator.
+type replayEntry struct {
 	until  int64  // when it may be forgotten, in Unix nanoseconds
 	client uint64 // digest of the client's name
 }
@@ -40,13 +40,13 @@ const (
 	replayFull // no room to remember it, so it has to be refused
 )
 
-// NewReplays returns an empty replay cache.
-func NewReplays() *Replays { return newReplays(replayLimit) }
+// NewReplayCache returns an empty replay cache.
+func NewReplayCache() *ReplayCache { return newReplays(replayLimit) }
 
-func newReplays(limit int) *Replays {
-	c := &Replays{limit: max(limit/replayShards, 1)}
+func newReplays(limit int) *ReplayCache {
+	c := &ReplayCache{limit: max(limit/replayShards, 1)}
 	for i := range c.shards {
-		c.shards[i].seen, c.shards[i].of = map[[16]byte]remembered{}, map[uint64]int{}
+		c.shards[i].seen, c.shards[i].of = map[[16]byte]replayEntry{}, map[uint64]int{}
 	}
 	return c
 }
@@ -55,7 +55,7 @@ func newReplays(limit int) *Replays {
 // last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. A shard has room
 // for twice c.limit entries. Once it is half full, it refuses any client that already holds at least an eighth as many
 // entries as are still free, so that one client cannot lock the others out.
-func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
+func (c *ReplayCache) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)
 	key := [16]byte(sum[:16])
 	shard := &c.shards[binary.BigEndian.Uint64(sum[16:])%replayShards]
@@ -68,12 +68,12 @@ func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.D
 		if r.until > at {
 			return replaySeen
 		}
-		shard.forget(key)
+		shard.removeExpired(key)
 	}
 	if at >= shard.sweep {
 		for k, r := range shard.seen {
 			if r.until <= at {
-				shard.forget(k)
+				shard.removeExpired(k)
 			}
 		}
 		shard.sweep = at + int64(keep)/16
@@ -81,12 +81,12 @@ func (c *Replays) check(from Name, ciphertext []byte, now time.Time, keep time.D
 	if free := 2*c.limit - len(shard.seen); free <= 0 || free <= c.limit && shard.of[client] >= max(1, free/8) {
 		return replayFull
 	}
-	shard.seen[key] = remembered{at + int64(keep), client}
+	shard.seen[key] = replayEntry{at + int64(keep), client}
 	shard.of[client]++
 	return replayFresh
 }
 
-func (s *replayShard) forget(key [16]byte) {
+func (s *replayShard) removeExpired(key [16]byte) {
 	client := s.seen[key].client
 	delete(s.seen, key)
 	if s.of[client]--; s.of[client] == 0 {

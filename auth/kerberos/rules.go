@@ -22,15 +22,15 @@ type Name struct {
 func ParseName(s string) (Name, error) {
 	name, realm, ok := strings.Cut(s, "@")
 	service, host, two := strings.Cut(name, "/")
-	if !ok || !component(service) || !component(realm) || two && !component(host) {
+	if !ok || !isValidComponent(service) || !isValidComponent(realm) || two && !isValidComponent(host) {
 		return Name{}, fmt.Errorf("%.200q is not a Kerberos principal of the form service[/host]@REALM", s)
 	}
 	return Name{service, host, realm}, nil
 }
 
-// component reports whether s may be a part of a Name. A separator within a part could make the name
+// isValidComponent reports whether s may be a part of a Name. A separator within a part could make the name
 // look like another one, and a control character could forge a line of the log.
-func component(s string) bool {
+func isValidComponent(s string) bool {
 	for _, c := range s {
 		if c <= ' ' || c == '/' || c == '@' || c == '\\' || c == 0x7f || c == 0xfffd {
 			return false

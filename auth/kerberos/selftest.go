@@ -51,7 +51,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.accept(frame(tokenAPReq, der), auth.Peer{}); err != nil {
+	if _, err := m.accept(frameContextToken(tokenAPReq, der), auth.Peer{}); err != nil {
 		return fmt.Errorf("accept a ticket that the KDC has just made for %v: %w", m.service, err)
 	}
 	return nil

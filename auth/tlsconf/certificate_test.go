@@ -35,7 +35,7 @@ func edited(t *testing.T, ca *DevCA, certificate []byte, edit func(signed []byte
 	if err != nil {
 		t.Fatal(err)
 	}
-	return der([]asn1.RawValue{{FullBytes: signed}, c.Algorithm, {Tag: asn1.TagBitString, Bytes: append([]byte{0}, signature...)}})
+	return marshalDER([]asn1.RawValue{{FullBytes: signed}, c.Algorithm, {Tag: asn1.TagBitString, Bytes: append([]byte{0}, signature...)}})
 }
 
 // withNegativeSerial makes the serial number negative, as some old tools do.

@@ -53,7 +53,7 @@ func ClientConfig(o Options, verifyHost bool) (config *tls.Config, warnings []st
 	if err != nil {
 		return nil, nil, err
 	}
-	m := &material{}
+	m := &loadedStores{}
 	if o.KeystoreLocation != "" || !o.KeystoreKey.IsEmpty() || !o.KeystoreCertificateChain.IsEmpty() || !o.KeystorePassword.IsEmpty() {
 		keystore, err := o.readKeystore()
 		if err != nil {

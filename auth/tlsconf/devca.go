@@ -52,7 +52,7 @@ func NewDevCA(commonName string, now func() time.Time) (*DevCA, error) {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: commonName},
+		SerialNumber: randomSerial(), Subject: pkix.Name{CommonName: commonName},
 		NotBefore: now().Add(-time.Hour), NotAfter: now().AddDate(10, 0, 0),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -105,7 +105,7 @@ func (ca *DevCA) Issue(want DevCertificate) (PEMPair, error) {
 		validity = 365 * 24 * time.Hour
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: want.CommonName},
+		SerialNumber: randomSerial(), Subject: pkix.Name{CommonName: want.CommonName},
 		NotBefore: ca.now().Add(-time.Hour), NotAfter: ca.now().Add(validity),
 		KeyUsage: x509.KeyUsageDigitalSignature, BasicConstraintsValid: true,
 	}
@@ -133,7 +133,7 @@ func (ca *DevCA) Issue(want DevCertificate) (PEMPair, error) {
 	return PEMPair{Key: text, Chain: append(pemCertificate(der), ca.Certificate()...)}, err
 }
 
-func serial() *big.Int {
+func randomSerial() *big.Int {
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		panic("tlsconf: " + err.Error()) // crypto/rand does not fail

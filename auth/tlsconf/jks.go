@@ -51,7 +51,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 		switch tag {
 		case jksKeyEntry:
 			sealed := r.bytes(int(r.uint32()))
-			chain, unreadable := r.chain()
+			chain, unreadable := r.readChain()
 			if r.err != nil {
 				return nil, r.err
 			}
@@ -65,7 +65,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 			}
 			out.addKey(alias, key, chain)
 		case jksTrustedEntry:
-			c, err := r.certificate()
+			c, err := r.readCertificate()
 			if r.err != nil {
 				return nil, r.err
 			}
@@ -173,8 +173,8 @@ func (r *jksReader) text() string {
 	return string(r.bytes(int(binary.BigEndian.Uint16(b))))
 }
 
-// certificate reads the next certificate. If the store itself is malformed, r.err is set too.
-func (r *jksReader) certificate() (*x509.Certificate, error) {
+// readCertificate reads the next certificate. If the store itself is malformed, r.err is set too.
+func (r *jksReader) readCertificate() (*x509.Certificate, error) {
 	if r.version == 2 {
 		if kind := r.text(); r.err == nil && kind != "X.509" {
 			r.err = fmt.Errorf("unsupported certificate type %.40q", kind)
@@ -187,10 +187,10 @@ func (r *jksReader) certificate() (*x509.Certificate, error) {
 	return parseCertificate(der)
 }
 
-// chain reads the certificates of a key. It continues after an unreadable certificate, so that it ends at the next entry.
-func (r *jksReader) chain() (chain []*x509.Certificate, err error) {
+// readChain reads the certificates of a key. It continues after an unreadable certificate, so that it ends at the next entry.
+func (r *jksReader) readChain() (chain []*x509.Certificate, err error) {
 	for range r.uint32() {
-		c, unreadable := r.certificate()
+		c, unreadable := r.readCertificate()
 		if r.err != nil {
 			return nil, r.err
 		}

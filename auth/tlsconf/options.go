@@ -104,17 +104,17 @@ func (o *Options) readTruststore() (*Store, error) {
 	case pem && !o.TruststorePassword.IsEmpty():
 		return nil, errors.New("ssl.truststore.password cannot be set with PEM")
 	case inline:
-		return trusting(pemStore([]byte(o.TruststoreCertificates.Reveal()), Passwords{}))
+		return requireTrustedCertificates(pemStore([]byte(o.TruststoreCertificates.Reveal()), Passwords{}))
 	case o.TruststoreLocation == "" && !o.TruststorePassword.IsEmpty():
 		return nil, errors.New("ssl.truststore.password is set without ssl.truststore.location")
 	case o.TruststoreLocation == "":
 		return nil, nil
 	}
-	return trusting(o.readStore("ssl.truststore", o.TruststoreType, o.TruststoreLocation, Passwords{Store: o.TruststorePassword}))
+	return requireTrustedCertificates(o.readStore("ssl.truststore", o.TruststoreType, o.TruststoreLocation, Passwords{Store: o.TruststorePassword}))
 }
 
-// trusting returns an error for a store that cannot serve as a trust store.
-func trusting(s *Store, err error) (*Store, error) {
+// requireTrustedCertificates returns an error for a store that cannot serve as a trust store.
+func requireTrustedCertificates(s *Store, err error) (*Store, error) {
 	if err == nil {
 		err = s.CheckTrust()
 	}
@@ -162,24 +162,24 @@ func clientAuthOf(value string) (tls.ClientAuthType, error) {
 	return 0, fmt.Errorf("ssl.client.auth: %q is not one of none, requested, required", value)
 }
 
-// material is the result of loading the options and their files once. It is immutable.
-type material struct {
+// loadedStores is the result of loading the options and their files once. It is immutable.
+type loadedStores struct {
 	config   *tls.Config
 	keys     []KeyEntry
 	trusted  []TrustedCertificate
 	warnings []string
 }
 
-func (o *Options) load() (*material, error) {
+func (o *Options) load() (*loadedStores, error) {
 	keystore, err := o.readKeystore()
 	if err != nil {
 		return nil, err
 	}
-	m := &material{keys: keystore.Keys, warnings: keystore.Skipped}
+	m := &loadedStores{keys: keystore.Keys, warnings: keystore.Skipped}
 	if len(m.keys) == 0 {
 		return nil, fmt.Errorf("the key store holds no usable key: %v", keystore.Skipped)
 	}
-	if mismatch(o.KeystoreType, keystore.Format) {
+	if isFormatMismatch(o.KeystoreType, keystore.Format) {
 		m.warnings = append(m.warnings, fmt.Sprintf("ssl.keystore.type is %s, the store is %s and read as such", o.KeystoreType, keystore.Format))
 	}
 	if len(m.keys) > 1 {
@@ -208,9 +208,9 @@ func (o *Options) load() (*material, error) {
 	return m, nil
 }
 
-// mismatch reports whether a store's actual format differs from its configured type. Mixing up JKS and PKCS12 is not a
+// isFormatMismatch reports whether a store's actual format differs from its configured type. Mixing up JKS and PKCS12 is not a
 // mismatch, because Java reads both formats with either type.
-func mismatch(configured string, found Format) bool {
+func isFormatMismatch(configured string, found Format) bool {
 	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isFormat(configured) || strings.EqualFold(configured, string(PEM)))
 }
 
@@ -221,7 +221,7 @@ var strongSuites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
-func (o *Options) config(m *material, pool *x509.CertPool) (*tls.Config, error) {
+func (o *Options) config(m *loadedStores, pool *x509.CertPool) (*tls.Config, error) {
 	clientAuth, err := clientAuthOf(o.ClientAuth)
 	if err != nil {
 		return nil, err

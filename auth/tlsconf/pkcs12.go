@@ -94,7 +94,7 @@ func parsePKCS12(data []byte, passwords Passwords) (*Store, error) {
 	}
 	r := &pkcs12Reader{passwords: passwords, out: Store{Format: PKCS12}}
 	for _, c := range contents {
-		if err := r.content(c); err != nil {
+		if err := r.readContentInfo(c); err != nil {
 			return nil, err
 		}
 	}
@@ -157,7 +157,7 @@ type bagCert struct {
 	cert *x509.Certificate
 }
 
-func (r *pkcs12Reader) content(c contentInfo) error {
+func (r *pkcs12Reader) readContentInfo(c contentInfo) error {
 	var bags []byte
 	switch {
 	case c.Type.Equal(oidData):
@@ -181,14 +181,14 @@ func (r *pkcs12Reader) content(c contentInfo) error {
 		return fmt.Errorf("PKCS#12: %w", err)
 	}
 	for i := range list {
-		if err := r.bag(&list[i]); err != nil {
+		if err := r.readBag(&list[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *pkcs12Reader) bag(b *safeBag) error {
+func (r *pkcs12Reader) readBag(b *safeBag) error {
 	alias, id, trusted := b.attributes()
 	switch {
 	case b.ID.Equal(oidKeyBag):

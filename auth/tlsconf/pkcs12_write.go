@@ -42,12 +42,12 @@ func (p PEMPair) PKCS12(alias, password string) ([]byte, error) {
 		return nil, err
 	}
 	id := sha256.Sum256(chain[0].Raw)
-	attributes := []bagAttribute{friendlyName(alias), {oidLocalKeyID, setOf(der(id[:20]))}}
+	attributes := []bagAttribute{friendlyName(alias), {oidLocalKeyID, setOf(marshalDER(id[:20]))}}
 	certs := []safeBag{certBag(chain[0].Raw, attributes)}
 	for _, c := range chain[1:] {
 		certs = append(certs, certBag(c.Raw, nil))
 	}
-	return sealPKCS12(password, []safeBag{{oidShroudedKeyBag, explicit(shrouded), attributes}}, certs)
+	return sealPKCS12(password, []safeBag{{oidShroudedKeyBag, explicitTag(shrouded), attributes}}, certs)
 }
 
 // TruststorePKCS12 converts a single PEM certificate to a PKCS#12 trust store that Java can read.
@@ -66,8 +66,8 @@ func TruststorePKCS12(certificates []byte, alias, password string) ([]byte, erro
 	return sealPKCS12(password, []safeBag{trustedBag(chain[0].Raw, alias)})
 }
 
-// der returns the DER encoding of v. It panics on an error, which cannot occur for the values that this package passes.
-func der(v any) []byte {
+// marshalDER returns the DER encoding of v. It panics on an error, which cannot occur for the values that this package passes.
+func marshalDER(v any) []byte {
 	b, err := asn1.Marshal(v)
 	if err != nil {
 		panic("tlsconf: " + err.Error())
@@ -75,7 +75,7 @@ func der(v any) []byte {
 	return b
 }
 
-func explicit(b []byte) asn1.RawValue {
+func explicitTag(b []byte) asn1.RawValue {
 	return asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: b}
 }
 
@@ -84,11 +84,11 @@ func setOf(b []byte) asn1.RawValue {
 }
 
 func friendlyName(alias string) bagAttribute {
-	return bagAttribute{oidFriendlyName, setOf(der(asn1.RawValue{Tag: asn1.TagBMPString, Bytes: utf16Password(alias)}))}
+	return bagAttribute{oidFriendlyName, setOf(marshalDER(asn1.RawValue{Tag: asn1.TagBMPString, Bytes: utf16Password(alias)}))}
 }
 
 func certBag(raw []byte, attributes []bagAttribute) safeBag {
-	return safeBag{oidCertBag, explicit(der(struct {
+	return safeBag{oidCertBag, explicitTag(marshalDER(struct {
 		Type asn1.ObjectIdentifier
 		Data []byte `asn1:"explicit,tag:0"`
 	}{oidX509Certificate, raw})), attributes}
@@ -96,12 +96,12 @@ func certBag(raw []byte, attributes []bagAttribute) safeBag {
 
 // trustedBag holds a certificate that Java trusts.
 func trustedBag(raw []byte, alias string) safeBag {
-	return certBag(raw, []bagAttribute{friendlyName(alias), {oidTrustedKeyUsage, setOf(der(oidAnyUsage))}})
+	return certBag(raw, []bagAttribute{friendlyName(alias), {oidTrustedKeyUsage, setOf(marshalDER(oidAnyUsage))}})
 }
 
-// algorithm names an algorithm with its parameters.
-func algorithm(id asn1.ObjectIdentifier, parameters any) pkix.AlgorithmIdentifier {
-	return pkix.AlgorithmIdentifier{Algorithm: id, Parameters: asn1.RawValue{FullBytes: der(parameters)}}
+// algorithmIdentifier names an algorithm with its parameters.
+func algorithmIdentifier(id asn1.ObjectIdentifier, parameters any) pkix.AlgorithmIdentifier {
+	return pkix.AlgorithmIdentifier{Algorithm: id, Parameters: asn1.RawValue{FullBytes: marshalDER(parameters)}}
 }
 
 // encryptPKCS8 is PBES2 with PBKDF2, HMAC-SHA-256 and AES-256 in CBC.
@@ -120,18 +120,18 @@ func encryptPKCS8(key []byte, password string) ([]byte, error) {
 	padding := aes.BlockSize - len(key)%aes.BlockSize
 	data := append(bytes.Clone(key), bytes.Repeat([]byte{byte(padding)}, padding)...)
 	cipher.NewCBCEncrypter(block, iv).CryptBlocks(data, data)
-	kdf := pbkdf2Parameters{salt, pkcs12Iterations, 32, algorithm(oidHMACSHA256, asn1.NullRawValue)}
-	return der(encryptedPrivateKeyInfo{algorithm(oidPBES2, pbes2Parameters{algorithm(oidPBKDF2, kdf), algorithm(oidAES256CBC, iv)}), data}), nil
+	kdf := pbkdf2Parameters{salt, pkcs12Iterations, 32, algorithmIdentifier(oidHMACSHA256, asn1.NullRawValue)}
+	return marshalDER(encryptedPrivateKeyInfo{algorithmIdentifier(oidPBES2, pbes2Parameters{algorithmIdentifier(oidPBKDF2, kdf), algorithmIdentifier(oidAES256CBC, iv)}), data}), nil
 }
 
 // sealPKCS12 puts contents into a store with a MAC.
 func sealPKCS12(password string, contents ...[]safeBag) ([]byte, error) {
-	data := func(b []byte) contentInfo { return contentInfo{oidData, explicit(der(b))} }
+	data := func(b []byte) contentInfo { return contentInfo{oidData, explicitTag(marshalDER(b))} }
 	var list []contentInfo
 	for _, c := range contents {
-		list = append(list, data(der(c)))
+		list = append(list, data(marshalDER(c)))
 	}
-	safe := der(list)
+	safe := marshalDER(list)
 	mac := macData{Salt: make([]byte, 20), Iterations: pkcs12Iterations}
 	rand.Read(mac.Salt)
 	key, err := pkcs12Derive(sha256.New, 3, password, mac.Salt, pkcs12Iterations, sha256.Size)
@@ -140,6 +140,6 @@ func sealPKCS12(password string, contents ...[]safeBag) ([]byte, error) {
 	}
 	h := hmac.New(sha256.New, key)
 	h.Write(safe)
-	mac.Digest.Algorithm, mac.Digest.Digest = algorithm(oidSHA256, asn1.NullRawValue), h.Sum(nil)
-	return der(pfx{3, data(safe), mac}), nil
+	mac.Digest.Algorithm, mac.Digest.Digest = algorithmIdentifier(oidSHA256, asn1.NullRawValue), h.Sum(nil)
+	return marshalDER(pfx{3, data(safe), mac}), nil
 }

@@ -16,7 +16,7 @@ func TestTrustStoreWithRevocationListIsRefused(t *testing.T) {
 	_, _, asClient := ClientConfig(o, true)
 
 	var r pkcs12Reader
-	if err := r.bag(&safeBag{ID: oidCRLBag}); err != nil {
+	if err := r.readBag(&safeBag{ID: oidCRLBag}); err != nil {
 		t.Fatal(err)
 	}
 	for what, err := range map[string]error{"start": atStart, "reload": atReload, "client": asClient, "PKCS#12": r.out.CheckTrust()} {

@@ -18,7 +18,7 @@ import (
 // Server is the TLS settings of one listener. New connections use the latest valid content of its
 // files. Existing connections keep the settings that they began with.
 type Server struct {
-	current atomic.Pointer[material]
+	current atomic.Pointer[loadedStores]
 
 	mu      sync.Mutex // serializes Reload and Alter; never held by a handshake
 	options Options
@@ -147,7 +147,7 @@ func (o *Options) digest() [sha256.Size]byte {
 
 // mayReplace returns an error if a reload would change the subject or the alternative names of a certificate (unless the
 // options allow it), or would add or remove the trust store. Kafka has the same rules.
-func (o *Options) mayReplace(before, after *material) error {
+func (o *Options) mayReplace(before, after *loadedStores) error {
 	if (before.trusted == nil) != (after.trusted == nil) {
 		return errors.New("a trust store cannot be added or removed while the broker runs")
 	}
@@ -163,15 +163,15 @@ func (o *Options) mayReplace(before, after *material) error {
 		if !o.AllowDNChanges && !bytes.Equal(was.RawSubject, is.RawSubject) {
 			return fmt.Errorf("the subject of key %q changed from %v to %v and ssl.allow.dn.changes is not set", old.Alias, was.Subject, is.Subject)
 		}
-		if !o.AllowSANChanges && !slices.Equal(sans(was), sans(is)) {
-			return fmt.Errorf("the names of key %q changed from %v to %v and ssl.allow.san.changes is not set", old.Alias, sans(was), sans(is))
+		if !o.AllowSANChanges && !slices.Equal(subjectAltNames(was), subjectAltNames(is)) {
+			return fmt.Errorf("the names of key %q changed from %v to %v and ssl.allow.san.changes is not set", old.Alias, subjectAltNames(was), subjectAltNames(is))
 		}
 	}
 	return nil
 }
 
-// sans are the subject alternative names, sorted.
-func sans(c *x509.Certificate) []string {
+// subjectAltNames are the subject alternative names, sorted.
+func subjectAltNames(c *x509.Certificate) []string {
 	var out []string
 	for _, n := range c.DNSNames {
 		out = append(out, "DNS:"+n)

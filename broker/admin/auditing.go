@@ -110,7 +110,7 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 	// Events with NoRight may be dropped by the rate limit, so set it only if the answer also shows that nothing changed.
 	// The rights alone do not prove that, because the request may just have removed its own client's rights.
 	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.hasNoRight(r)
-	h.Audit.Note(e)
+	h.Audit.RecordAsync(e)
 }
 
 // countCodes counts the error codes in all parts of an answer.

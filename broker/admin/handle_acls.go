@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// unauthorized is the message for CLUSTER_AUTHORIZATION_FAILED. Apache prints its request object there, with internal
+// clusterUnauthorizedMessage is the message for CLUSTER_AUTHORIZATION_FAILED. Apache prints its request object there, with internal
 // addresses of the broker. Our message names the missing right.
-func unauthorized(op acl.Operation) *string {
+func clusterUnauthorizedMessage(op acl.Operation) *string {
 	text := "Cluster authorization failed: " + op.Name() + " on Cluster is needed."
 	return &text
 }
@@ -37,7 +37,7 @@ func (h *Handlers) HandleDescribeACLs(r *network.Request) {
 	}
 	switch {
 	case !h.Authorize(r, acl.Describe, acl.Cluster()):
-		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrClusterAuthorizationFailed), unauthorized(acl.Describe)
+		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrClusterAuthorizationFailed), clusterUnauthorizedMessage(acl.Describe)
 		r.Reply(resp)
 		return
 	case h.ACLs == nil:
@@ -126,7 +126,7 @@ func (h *Handlers) replyCreateACLs(r *network.Request, errs []error) {
 // mayAlterACLs returns an error if the request may not change ACLs.
 func (h *Handlers) mayAlterACLs(r *network.Request) error {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
-		return &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *unauthorized(acl.Alter)}
+		return &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *clusterUnauthorizedMessage(acl.Alter)}
 	}
 	if h.ACLs == nil {
 		return protocol.Errorf(protocol.ErrSecurityDisabled, "No Authorizer is configured.")

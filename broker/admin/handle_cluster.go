@@ -195,7 +195,7 @@ func (h *Handlers) activeProducers(r *network.Request, topic string, n int32) ([
 	if !h.Authorize(r, acl.Read, acl.Topic(topic)) {
 		return nil, &protocol.Error{Code: protocol.ErrTopicAuthorizationFailed, Message: *request.DefaultMessage(protocol.ErrTopicAuthorizationFailed)}
 	}
-	partition, err := h.Hosted(topic, n)
+	partition, err := h.HostedPartition(topic, n)
 	if err != nil {
 		if h.Image().Topic(topic) != nil {
 			return nil, err // the topic exists, so answer with the error code alone

@@ -156,15 +156,15 @@ const (
 	maxRequesterTokenBytes = 4 << 20
 )
 
-// tokenRoom enforces the limits of tokens. They are needed because any authenticated client may create tokens, without an ACL.
-type tokenRoom struct {
+// tokenLimits enforces the limits of tokens. They are needed because any authenticated client may create tokens, without an ACL.
+type tokenLimits struct {
 	mu      sync.Mutex
 	pending map[string]int // by requester, the bytes of the tokens that this broker is creating
 }
 
 // reserve reports whether a new token is within the limits. If so, the token counts as pending until the caller calls
 // release, after the store has answered. The image is read under the lock, so a token is always in it or pending.
-func (room *tokenRoom) reserve(image func() *metadata.Image, t *metadata.DelegationToken) (release func(), ok bool) {
+func (room *tokenLimits) reserve(image func() *metadata.Image, t *metadata.DelegationToken) (release func(), ok bool) {
 	size, requester := tokenMemory(t), t.Requester
 	room.mu.Lock()
 	defer room.mu.Unlock()

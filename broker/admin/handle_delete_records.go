@@ -26,7 +26,7 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 			}
 		}
 	})
-	var deletions []*deletion
+	var deletions []*recordDeletion
 	for t, topic := range asked {
 		out := kmsg.NewDeleteRecordsResponseTopic()
 		out.Topic, out.Partitions = topic.name, make([]kmsg.DeleteRecordsResponseTopicPartition, len(topic.partitions))
@@ -49,19 +49,19 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 	r.Reply(resp)
 }
 
-// deletion is a partition whose leader has deleted the records below offset. Its followers may not have deleted them yet.
-type deletion struct {
+// recordDeletion is a partition whose leader has deleted the records below offset. Its followers may not have deleted them yet.
+type recordDeletion struct {
 	partition *replication.Partition
 	offset    int64
 	out       *kmsg.DeleteRecordsResponseTopicPartition
 }
 
 // deleteRecords deletes records of a partition that this broker leads.
-func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offset int64) (*deletion, error) {
+func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offset int64) (*recordDeletion, error) {
 	if !h.Authorize(r, acl.Delete, acl.Topic(topic)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
-	partition, err := h.Hosted(topic, n)
+	partition, err := h.HostedPartition(topic, n)
 	if err != nil {
 		return nil, err
 	}
@@ -86,11 +86,11 @@ func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offs
 		return nil, err
 	}
 	partition.Wake() // waiting consumers may be below the new log start offset, and followers have to delete the records too
-	return &deletion{partition: partition, offset: offset}, nil
+	return &recordDeletion{partition: partition, offset: offset}, nil
 }
 
 // awaitDeletions waits for the followers and fills in the answers.
-func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*deletion) {
+func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*recordDeletion) {
 	changed := make(chan struct{}, 1)
 	for _, d := range deletions {
 		defer d.partition.WatchLowWatermark(func() {
@@ -121,7 +121,7 @@ func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*deletion) {
 // isDeleted reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
 // replicas have deleted the records, or if this broker can no longer find out, for example because it is no longer the
 // leader.
-func (h *Handlers) isDeleted(d *deletion) bool {
+func (h *Handlers) isDeleted(d *recordDeletion) bool {
 	low, err := d.partition.LowWatermark()
 	if h.Replicas.Get(d.partition.Topic, d.partition.Partition) != d.partition {
 		err = protocol.ErrUnknownTopicOrPartition

@@ -18,7 +18,7 @@ func (h *Handlers) HandleDescribeUserSCRAMCredentials(r *network.Request) {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
 	resp.Results, resp.ErrorMessage = []kmsg.DescribeUserSCRAMCredentialsResponseResult{}, new(string)
 	if !h.Authorize(r, acl.Describe, acl.Cluster()) {
-		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrClusterAuthorizationFailed), unauthorized(acl.Describe)
+		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrClusterAuthorizationFailed), clusterUnauthorizedMessage(acl.Describe)
 		r.Reply(resp)
 		return
 	}
@@ -96,7 +96,7 @@ func (h *Handlers) HandleAlterUserSCRAMCredentials(r *network.Request) {
 	var results []metadata.UserResult
 	var err error
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
-		err = &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *unauthorized(acl.Alter)}
+		err = &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *clusterUnauthorizedMessage(acl.Alter)}
 	} else {
 		results, err = h.Metadata.AlterUserScramCredentials(commandContext(r), deletions, upsertions)
 	}

@@ -78,7 +78,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 		}
 	}
 	if !req.ValidateOnly {
-		request.Unmutate(r, unmade)
+		request.RefundMutations(r, unmade)
 	}
 	resp.Topics = append(resp.Topics, refused...)
 	r.Reply(resp)
@@ -187,7 +187,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 			case needsACL(topic.Name) && !h.Authorize(r, acl.Delete, acl.Topic(topic.Name)):
 				add(&topic.Name, t.TopicID, protocol.ErrTopicAuthorizationFailed)
 			default:
-				if err := request.Mutate(r, request.StrictDeleteTopics, len(topic.Partitions)); err != nil {
+				if err := request.ChargeMutations(r, request.StrictDeleteTopics, len(topic.Partitions)); err != nil {
 					add(&topic.Name, t.TopicID, err)
 					continue
 				}
@@ -209,7 +209,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 			case needsACL(name) && !h.Authorize(r, acl.Delete, acl.Topic(name)):
 				add(t.Topic, protocol.UUID{}, protocol.ErrTopicAuthorizationFailed)
 			default:
-				if err := request.Mutate(r, request.StrictDeleteTopics, len(image.Topic(name).Partitions)); err != nil {
+				if err := request.ChargeMutations(r, request.StrictDeleteTopics, len(image.Topic(name).Partitions)); err != nil {
 					add(t.Topic, image.Topic(name).GivenID(), err)
 					continue
 				}
@@ -222,16 +222,16 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 	results, err := h.Metadata.DeleteTopics(ctx, refs)
 	if err != nil {
 		for _, ref := range refs {
-			add(optional(ref.Name), ref.ID, err)
+			add(nilIfEmpty(ref.Name), ref.ID, err)
 		}
 	}
 	for _, res := range results {
-		add(optional(res.Name), res.ID, res.Err)
+		add(nilIfEmpty(res.Name), res.ID, res.Err)
 	}
 	r.Reply(resp)
 }
 
-func optional(s string) *string {
+func nilIfEmpty(s string) *string {
 	if s == "" {
 		return nil
 	}
@@ -321,7 +321,7 @@ func (h *Handlers) HandleCreatePartitions(r *network.Request) {
 		}
 	}
 	if !req.ValidateOnly {
-		request.Unmutate(r, unmade)
+		request.RefundMutations(r, unmade)
 	}
 	r.Reply(resp)
 }

@@ -34,8 +34,8 @@ type Options struct {
 type Handlers struct {
 	*request.Context
 	opts      Options
-	creations creations
-	tokenRoom tokenRoom
+	creations internalTopicCreations
+	tokenRoom tokenLimits
 	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
 }
 

@@ -15,8 +15,8 @@ import (
 // have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), such a topic is created
 // only when there are enough brokers. A broker that will remain the only one does not wait; see staysAlone.
 
-// creations serializes the creation of internal topics.
-type creations struct {
+// internalTopicCreations serializes the creation of internal topics.
+type internalTopicCreations struct {
 	mu      sync.Mutex
 	failing map[string]*request.RetryLog // rate-limits the warnings for each topic, because clients retry often
 	later   map[string]bool              // topics for which a createLater goroutine is waiting
@@ -136,14 +136,14 @@ func (h *Handlers) createLater(name string, brokers int) {
 	cancel := h.Metadata.Subscribe(look)
 	select {
 	case <-enough:
-	case <-h.Done.Done():
+	case <-h.Ctx.Done():
 	}
 	cancel()
-	if h.Done.Err() != nil {
+	if h.Ctx.Err() != nil {
 		return
 	}
 	h.creations.mu.Lock()
 	h.creations.later[name] = false
 	h.creations.mu.Unlock()
-	h.EnsureTopic(h.Done, name)
+	h.EnsureTopic(h.Ctx, name)
 }

@@ -5,11 +5,11 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// mutateBy charges partitions to the client's controller_mutation_rate quota with [request.Mutate], unless the request is
+// mutateBy charges partitions to the client's controller_mutation_rate quota with [request.ChargeMutations], unless the request is
 // validate-only.
 func (h *Handlers) mutateBy(r *network.Request, strictFrom int16, validateOnly bool, partitions int) error {
 	if validateOnly {
 		return nil
 	}
-	return request.Mutate(r, strictFrom, partitions)
+	return request.ChargeMutations(r, strictFrom, partitions)
 }

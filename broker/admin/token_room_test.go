@@ -9,7 +9,7 @@ import (
 
 // Requests for tokens wait while there is no controller, and the image does not have their tokens yet.
 func TestTokensThatAreBeingCreatedCountAgainstTheLimit(t *testing.T) {
-	var room tokenRoom
+	var room tokenLimits
 	token := &metadata.DelegationToken{Requester: "User:alice", Renewers: []string{strings.Repeat("r", 30_000)}}
 	var releases []func()
 	for range maxRequesterTokenBytes / tokenMemory(token) {

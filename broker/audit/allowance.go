@@ -17,8 +17,8 @@ const (
 // ErrTooMany says that an event was not written because its client has used up its allowance.
 var ErrTooMany = errors.New("too many unauthorized requests from this client for the audit log")
 
-// source is the key of an allowance. It identifies a client and a kind of event.
-type source struct {
+// allowanceKey is the key of an allowance. It identifies a client and a kind of event.
+type allowanceKey struct {
 	principal string
 	// network is the client's address; see networkOf. Once a principal has allowances for too many addresses, its further
 	// addresses share one allowance, for which network is empty.
@@ -27,14 +27,14 @@ type source struct {
 	kind     string // the API or the SASL mechanism; there are only a few values
 }
 
-type allowance struct {
+type eventAllowance struct {
 	whole   time.Time // when the allowance will be fully refilled
 	leftOut int64     // number of events that were not written since the last summary
 	last    Event     // the last event that was not written, without its Changes
 }
 
-// admit reports whether an event is within the allowance of its client. Otherwise it counts the event.
-func (l *Log) admit(e *Event) bool {
+// isWithinAllowance reports whether an event is within the allowance of its client. Otherwise it counts the event.
+func (l *Log) isWithinAllowance(e *Event) bool {
 	size := len(e.ClientID)
 	for i := range e.Changes {
 		size += 32 + len(e.Changes[i].Resource) + len(e.Changes[i].What)
@@ -42,7 +42,7 @@ func (l *Log) admit(e *Event) bool {
 	now := l.opts.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.allowanceLocked(source{e.Principal, networkOf(e.Peer), e.Previous, e.API + " " + e.Mechanism}, now)
+	a := l.allowanceLocked(allowanceKey{e.Principal, networkOf(e.Peer), e.Previous, e.API + " " + e.Mechanism}, now)
 	used := max(a.whole.Sub(now), 0) + time.Duration(1+size/eventBytes)*allowanceRefill
 	if used <= allowanceEvents*allowanceRefill {
 		a.whole = now.Add(used)
@@ -59,7 +59,7 @@ func (l *Log) admit(e *Event) bool {
 
 // allowanceLocked finds or creates the allowance of a source. It also periodically deletes allowances that are fully
 // refilled.
-func (l *Log) allowanceLocked(s source, now time.Time) *allowance {
+func (l *Log) allowanceLocked(s allowanceKey, now time.Time) *eventAllowance {
 	if now.Sub(l.looked) >= l.opts.Every {
 		l.looked = now
 		for s, a := range l.allowances {
@@ -75,7 +75,7 @@ func (l *Log) allowanceLocked(s source, now time.Time) *allowance {
 		s.network = ""
 	}
 	if l.allowances[s] == nil {
-		l.allowances[s] = new(allowance)
+		l.allowances[s] = new(eventAllowance)
 	}
 	return l.allowances[s]
 }

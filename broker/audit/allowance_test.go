@@ -59,7 +59,7 @@ func TestFloodOfLoginsIsCounted(t *testing.T) {
 		others := []Event{login, login, login, login, {Kind: Administration, Outcome: Succeeded, Principal: login.Principal, Peer: login.Peer}}
 		others[0].Principal, others[1].Peer, others[2].Mechanism, others[3].Previous = "User:bob", "10.0.0.2", "GSSAPI", "User:bob"
 		for _, e := range others {
-			l.Note(e)
+			l.RecordAsync(e)
 		}
 		first := m.take()
 		if want := allowanceEvents + len(others); len(first.lines) != want {
@@ -71,7 +71,7 @@ func TestFloodOfLoginsIsCounted(t *testing.T) {
 			t.Errorf("after ten seconds %d events are counted", n)
 		}
 		for range 100 {
-			l.Note(login)
+			l.RecordAsync(login)
 		}
 		l.Close()
 		if last := m.take(); len(last.lines) != 11+1 || last.counted(t) != 100 {
@@ -87,16 +87,16 @@ func TestLoginsFromManyAddressesAreBounded(t *testing.T) {
 	e := login
 	for n := range 2 * mostLines {
 		e.Peer = fmt.Sprint("host ", n)
-		l.Note(e)
+		l.RecordAsync(e)
 	}
 	e.Principal = "User:bob"
-	if l.Note(e); len(m.lines) != mostLines+allowanceEvents+1 {
+	if l.RecordAsync(e); len(m.lines) != mostLines+allowanceEvents+1 {
 		t.Errorf("%d lines", len(m.lines))
 	}
 	l.Summarize()
 	now = now.Add(time.Hour)
-	if l.Note(e); len(l.allowances) != 1 || l.places.Taken() != 1 {
-		t.Errorf("%d allowances are remembered, %d places", len(l.allowances), l.places.Taken())
+	if l.RecordAsync(e); len(l.allowances) != 1 || l.places.Len() != 1 {
+		t.Errorf("%d allowances are remembered, %d places", len(l.allowances), l.places.Len())
 	}
 }
 

@@ -44,7 +44,7 @@ func TestRecordWaitsUntilTheEventIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &later{}
 		l := New(Options{Sinks: []Sink{s, &memory{}}, FailClosed: true})
-		l.Note(Event{Kind: Administration})
+		l.RecordAsync(Event{Kind: Administration})
 		result := make(chan error, 1)
 		for _, failure := range []error{nil, errors.New("no answer")} {
 			go func() { result <- l.Record(Event{Kind: Administration}) }()
@@ -134,10 +134,10 @@ func TestUsersThatWereTriedAreOnRecord(t *testing.T) {
 
 func TestManyDifferentRefusalsAreBounded(t *testing.T) {
 	now := time.Unix(1000, 0)
-	r := Repeats{Every: 10 * time.Second, Most: 10}
+	r := LogLimiter{Every: 10 * time.Second, Most: 10}
 	written := 0
 	for i := range 10_000 {
-		if _, ok := r.Say("client", "kind", strings.Repeat("x", i%1000+1), now.Add(time.Duration(i)*time.Microsecond)); ok {
+		if _, ok := r.Allow("client", "kind", strings.Repeat("x", i%1000+1), now.Add(time.Duration(i)*time.Microsecond)); ok {
 			written++
 		}
 	}
@@ -336,10 +336,10 @@ func TestTheFileIsBegunAgainWhenItIsMovedAway(t *testing.T) {
 
 // A name in a request may have 32 KB, and there are entries for thousands of names.
 func TestRepeatsKeepNoLongNames(t *testing.T) {
-	r, now := Repeats{Every: time.Minute, Most: 10}, time.Now()
+	r, now := LogLimiter{Every: time.Minute, Most: 10}, time.Now()
 	long := strings.Repeat("n", 30_000)
 	for i, detail := range []string{long + "a", long + "b", long + "a"} {
-		if _, ok := r.Say("client", "kind", detail, now); ok != (i < 2) {
+		if _, ok := r.Allow("client", "kind", detail, now); ok != (i < 2) {
 			t.Errorf("line %d is written: %v", i, ok)
 		}
 	}

@@ -38,20 +38,20 @@ type Options struct {
 // Log writes events to sinks.
 type Log struct {
 	opts    Options
-	repeats Repeats
-	failing Repeats // limits the log lines about failed writes, such as those of a full disk
+	repeats LogLimiter
+	failing LogLimiter // limits the log lines about failed writes, such as those of a full disk
 
 	written, lost atomic.Int64
 	broken        atomic.Bool // the newest event could not be written
 
 	mu         sync.Mutex
-	allowances map[source]*allowance
-	places     limit.Places[string] // limits how many per-address entries each principal has in allowances
-	looked     time.Time            // when allowances was last searched for entries to forget
-	summary    *time.Timer          // calls Summarize; nil while there are no omitted events to report
+	allowances map[allowanceKey]*eventAllowance
+	places     limit.FairShare[string] // limits how many per-address entries each principal has in allowances
+	looked     time.Time               // when allowances was last searched for entries to forget
+	summary    *time.Timer             // calls Summarize; nil while there are no omitted events to report
 }
 
-// mostLines is how many different refusals of one client are tracked; see Repeats.Most.
+// mostLines is how many different refusals of one client are tracked; see LogLimiter.Most.
 const mostLines = 4096
 
 // New returns a Log.
@@ -61,8 +61,8 @@ func New(opts Options) *Log {
 		opts.Now = time.Now
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	return &Log{opts: opts, repeats: Repeats{Every: opts.Every, Most: mostLines}, failing: Repeats{Every: opts.Every, Most: 1},
-		allowances: map[source]*allowance{}, places: limit.Places[string]{Most: mostLines}}
+	return &Log{opts: opts, repeats: LogLimiter{Every: opts.Every, Most: mostLines}, failing: LogLimiter{Every: opts.Every, Most: 1},
+		allowances: map[allowanceKey]*eventAllowance{}, places: limit.FairShare[string]{Max: mostLines}}
 }
 
 // Enabled reports whether there is a sink.
@@ -78,7 +78,7 @@ const storePatience = 10 * time.Second
 // returns an error if any of them fails. Use Note if the caller continues whether or not the event is stored.
 func (l *Log) Record(e Event) error {
 	if !l.FailClosed() {
-		l.Note(e)
+		l.RecordAsync(e)
 		return nil
 	}
 	stored := make(chan error, 1)
@@ -96,8 +96,8 @@ func (l *Log) Record(e Event) error {
 	}
 }
 
-// Note writes the event to every sink and does not wait for them.
-func (l *Log) Note(e Event) {
+// RecordAsync writes the event to every sink and does not wait for them.
+func (l *Log) RecordAsync(e Event) {
 	if l.Enabled() {
 		l.write(e, func(error) {})
 	}
@@ -106,10 +106,10 @@ func (l *Log) Note(e Event) {
 // write writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed
 // authentications are written only once per Options.Every, with a count of the omitted ones. If such events come from one
 // address and differ only in their reason, the first few different reasons are written too. Successful logins and events
-// with NoRight are written only within their client's rate limit; see [allowance].
+// with NoRight are written only within their client's rate limit; see [eventAllowance].
 func (l *Log) write(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
-	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.admit(&e) {
+	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.isWithinAllowance(&e) {
 		switch {
 		case e.Outcome == Begun:
 			stored(ErrTooMany) // stop the request: if the client gained a permission now, its change would go unrecorded
@@ -137,7 +137,7 @@ func (l *Log) write(e Event, stored func(error)) {
 func (l *Log) store(e *Event, stored func(error)) {
 	lines, err := linesOf(e, nil)
 	if err != nil {
-		l.finished(e, err)
+		l.countResult(e, err)
 		stored(err)
 		return
 	}
@@ -150,7 +150,7 @@ func (l *Log) store(e *Event, stored func(error)) {
 		last, result := left == 0, err
 		mu.Unlock()
 		if last {
-			l.finished(e, result)
+			l.countResult(e, result)
 			stored(result)
 		}
 	}
@@ -161,15 +161,15 @@ func (l *Log) store(e *Event, stored func(error)) {
 	}
 }
 
-// finished counts an event, and logs an error.
-func (l *Log) finished(e *Event, err error) {
+// countResult counts an event, and logs an error.
+func (l *Log) countResult(e *Event, err error) {
 	l.broken.Store(err != nil)
 	if err == nil {
 		l.written.Add(1)
 		return
 	}
 	l.lost.Add(1)
-	if skipped, ok := l.failing.Say("", "write", "", l.opts.Now()); ok {
+	if skipped, ok := l.failing.Allow("", "write", "", l.opts.Now()); ok {
 		l.opts.Logger.Error("cannot write an audit event", "kind", string(e.Kind), "principal", e.Principal, "repeated", skipped, "err", err)
 	}
 }

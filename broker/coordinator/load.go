@@ -59,7 +59,7 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	}
 	p.mu.Lock()
 	if p.status == loading {
-		p.machine, p.hasMachine = m, true // lets Partition.Look read the state before it is replicated
+		p.machine, p.hasMachine = m, true // lets Partition.Inspect read the state before it is replicated
 	}
 	p.mu.Unlock()
 	replicated := make(chan error, 1)
@@ -74,12 +74,12 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return p.begin()
+	return p.startServing()
 }
 
-// begin puts a loaded partition into service. Events that arrived during the load are handled before any request, because
+// startServing puts a loaded partition into service. Events that arrived during the load are handled before any request, because
 // they must be ordered before everything that is written from now on.
-func (p *Partition[M, W]) begin() (keys int, err error) {
+func (p *Partition[M, W]) startServing() (keys int, err error) {
 	p.mu.Lock()
 	if p.status != loading {
 		p.mu.Unlock()
@@ -99,7 +99,7 @@ func (p *Partition[M, W]) begin() (keys int, err error) {
 		p.runtime.opts.Logger.Warn("skipped unreadable records of a coordinator", "topic", p.runtime.opts.Topic, "partition", p.id,
 			"count", loaded.Skipped, "err", loaded.Failure)
 	}
-	p.work()
+	p.drainQueues()
 	return loaded.Keys, nil
 }
 

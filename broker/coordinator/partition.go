@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// status says whether a partition can serve requests.
-type status int8
+// partitionStatus says whether a partition can serve requests.
+type partitionStatus int8
 
 const (
-	loading status = iota
+	loading partitionStatus = iota
 	active
 	resigned
 )
@@ -31,7 +31,7 @@ type Partition[M Machine[W], W Write] struct {
 	leaderEpoch atomic.Int32 // written with Runtime.mu held
 
 	mu         sync.Mutex
-	status     status
+	status     partitionStatus
 	machine    M     // Invariant: while active, all records that it was loaded from are replicated
 	hasMachine bool  // set once the log has been read, even before it is replicated; see Look
 	deferred   []any // events that arrived while loading and must not be lost
@@ -53,7 +53,7 @@ func (p *Partition[M, W]) ID() int32 { return p.id }
 // LeaderEpoch returns the leader epoch in which this broker leads the partition.
 func (p *Partition[M, W]) LeaderEpoch() int32 { return p.leaderEpoch.Load() }
 
-func (p *Partition[M, W]) code() protocol.ErrorCode {
+func (p *Partition[M, W]) errorCode() protocol.ErrorCode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.codeLocked()
@@ -84,13 +84,13 @@ func (p *Partition[M, W]) Do(event any) protocol.ErrorCode {
 	p.queueLocked(a)
 	p.mu.Unlock()
 	call(replies)
-	p.work()
+	p.drainQueues()
 	return protocol.None
 }
 
-// tell is like Do, for an event that must not be lost. If the partition is loading, the event is queued until it is
+// deliver is like Do, for an event that must not be lost. If the partition is loading, the event is queued until it is
 // active.
-func (p *Partition[M, W]) tell(event any) {
+func (p *Partition[M, W]) deliver(event any) {
 	for p.Do(event) == protocol.ErrCoordinatorLoadInProgress {
 		p.mu.Lock()
 		isKept := p.status == loading
@@ -104,10 +104,10 @@ func (p *Partition[M, W]) tell(event any) {
 	}
 }
 
-// Look calls f with the machine, which f must not modify. It also works while the loaded state is still waiting for
+// Inspect calls f with the machine, which f must not modify. It also works while the loaded state is still waiting for
 // replication, so that administrators can inspect it even when other brokers are down. For that reason, nothing that a
 // client acts on may be derived from it.
-func (p *Partition[M, W]) Look(f func(M)) protocol.ErrorCode {
+func (p *Partition[M, W]) Inspect(f func(M)) protocol.ErrorCode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.hasMachine {
@@ -133,14 +133,14 @@ func call(list []func()) {
 // maxRounds is how many rounds one goroutine works on the queues before it hands over to another.
 const maxRounds = 8
 
-// work processes the queues until they are empty. If another goroutine is already doing so, work returns immediately,
+// drainQueues processes the queues until they are empty. If another goroutine is already doing so, work returns immediately,
 // because that goroutine also picks up the new actions. This also keeps an effect or append that completes synchronously
 // from causing recursion.
 //
 // work is usually called by a connection's goroutine, which must get back to reading its client's next request. Under
 // constant writes from other clients the queues may never become empty, so after maxRounds it hands over to a goroutine of
 // the runtime.
-func (p *Partition[M, W]) work() {
+func (p *Partition[M, W]) drainQueues() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.working {
@@ -153,7 +153,7 @@ func (p *Partition[M, W]) work() {
 		}
 		p.working = false
 		p.mu.Unlock()
-		continued := p.runtime.Go(func(context.Context) { p.work() })
+		continued := p.runtime.Go(func(context.Context) { p.drainQueues() })
 		p.mu.Lock()
 		if continued || p.working {
 			return
@@ -171,14 +171,14 @@ func (p *Partition[M, W]) work() {
 func (p *Partition[M, W]) roundLocked() bool {
 	effects, replies := p.effects, p.replies
 	p.effects, p.replies = nil, nil
-	p.unlocked(effects)
+	p.callUnlocked(effects)
 	appended := p.appendLocked()
-	p.unlocked(replies)
+	p.callUnlocked(replies)
 	return appended || len(effects)+len(replies) > 0
 }
 
-// unlocked releases p.mu, calls the functions, and locks p.mu again.
-func (p *Partition[M, W]) unlocked(list []func()) {
+// callUnlocked releases p.mu, calls the functions, and locks p.mu again.
+func (p *Partition[M, W]) callUnlocked(list []func()) {
 	if len(list) > 0 {
 		p.mu.Unlock()
 		call(list)
@@ -210,10 +210,10 @@ func (p *Partition[M, W]) appendLocked() bool {
 		p.batch = a.Batch
 	}
 	if err != nil {
-		p.appended(-1, err)
+		p.onAppended(-1, err)
 		return true
 	}
-	r.opts.Storage.Append(a, p.appended)
+	r.opts.Storage.Append(a, p.onAppended)
 	return true
 }
 
@@ -250,8 +250,8 @@ func (p *Partition[M, W]) takeLocked(maxBytes int) (Append, error) {
 	return a, nil
 }
 
-// appended tells the machine the outcome of the append that has just ended.
-func (p *Partition[M, W]) appended(offset int64, err error) {
+// onAppended tells the machine the outcome of the append that has just ended.
+func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	r := p.runtime
 	p.mu.Lock()
 	p.appending = false
@@ -291,7 +291,7 @@ func (p *Partition[M, W]) appended(offset int64, err error) {
 		}
 		r.mu.Unlock()
 	}
-	p.work()
+	p.drainQueues()
 }
 
 // failLocked fails all unfinished writes with err, including any new writes that the machine returns in response. It
@@ -307,7 +307,7 @@ func (p *Partition[M, W]) failLocked(err error) (replies []func()) {
 }
 
 // forgetLocked drops the machine and its queued writes and effects. Queued replies are still sent.
-func (p *Partition[M, W]) forgetLocked(next status) {
+func (p *Partition[M, W]) forgetLocked(next partitionStatus) {
 	var none M
 	p.status, p.machine, p.hasMachine = next, none, false
 	p.queue, p.inFlight, p.effects = nil, nil, nil

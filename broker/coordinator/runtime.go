@@ -35,7 +35,7 @@ type Runtime[M Machine[W], W Write] struct {
 	running  sync.WaitGroup // loads and periodic events
 	readers  chan struct{}  // bounds how many partitions are read at the same time
 	stats    struct{ appends, appendsFailed, loads, loadsFailed, skipped atomic.Int64 }
-	failures Limiter // limits the rate of warnings about failed writes
+	failures WarningLimiter // limits the rate of warnings about failed writes
 
 	mu         sync.RWMutex
 	partitions map[int32]*Partition[M, W]
@@ -193,13 +193,13 @@ func (r *Runtime[M, W]) Partition(key string) (*Partition[M, W], protocol.ErrorC
 	if !ok {
 		return nil, protocol.ErrCoordinatorNotAvailable
 	}
-	if p := r.led(n); p != nil {
+	if p := r.ledPartition(n); p != nil {
 		return p, protocol.None
 	}
 	return nil, protocol.ErrNotCoordinator
 }
 
-func (r *Runtime[M, W]) led(partition int32) *Partition[M, W] {
+func (r *Runtime[M, W]) ledPartition(partition int32) *Partition[M, W] {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.partitions[partition]
@@ -226,18 +226,18 @@ func (r *Runtime[M, W]) Do(key string, event any) protocol.ErrorCode {
 	return p.Do(event)
 }
 
-// Tell sends an event that must not be lost to a partition, if this broker leads it. While the partition is being loaded the
+// Deliver sends an event that must not be lost to a partition, if this broker leads it. While the partition is being loaded the
 // event is kept, and handled before the first request.
-func (r *Runtime[M, W]) Tell(partition int32, event any) {
-	if p := r.led(partition); p != nil {
-		p.tell(event)
+func (r *Runtime[M, W]) Deliver(partition int32, event any) {
+	if p := r.ledPartition(partition); p != nil {
+		p.deliver(event)
 	}
 }
 
 // TellAll is Tell for all partitions.
 func (r *Runtime[M, W]) TellAll(event any) {
 	for _, p := range r.Partitions() {
-		p.tell(event)
+		p.deliver(event)
 	}
 }
 
@@ -248,7 +248,7 @@ func (r *Runtime[M, W]) Stats() Stats {
 		Loads: r.stats.loads.Load(), LoadsFailed: r.stats.loadsFailed.Load(), RecordsSkipped: r.stats.skipped.Load(),
 	}
 	for _, p := range r.Partitions() {
-		switch p.code() {
+		switch p.errorCode() {
 		case protocol.None:
 			s.PartitionsLed++
 		case protocol.ErrCoordinatorLoadInProgress:
@@ -258,12 +258,12 @@ func (r *Runtime[M, W]) Stats() Stats {
 	return s
 }
 
-// Limiter allows one warning every ten seconds. Failed writes are often retried for as long as other brokers are down,
+// WarningLimiter allows one warning every ten seconds. Failed writes are often retried for as long as other brokers are down,
 // which would otherwise flood the log.
-type Limiter struct{ last atomic.Int64 }
+type WarningLimiter struct{ last atomic.Int64 }
 
 // Allow reports whether to log a warning now.
-func (l *Limiter) Allow() bool {
+func (l *WarningLimiter) Allow() bool {
 	now, before := time.Now().UnixNano(), l.last.Load()
 	return now-before >= int64(10*time.Second) && l.last.CompareAndSwap(before, now)
 }

@@ -258,7 +258,7 @@ func TestEventsAreKeptDuringLoad(t *testing.T) {
 			t.Errorf("a request is answered %v before the log is replicated", code)
 		}
 		written := false
-		c.Tell(0, &setNumber{"key", 7, func(err error) { written = err == nil }})
+		c.Deliver(0, &setNumber{"key", 7, func(err error) { written = err == nil }})
 		s.end(nil)
 		synctest.Wait()
 		s.end(nil)

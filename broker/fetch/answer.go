@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// refuse answers with an error for the whole request.
-func (f *fetch) refuse(code protocol.ErrorCode) {
+// replyError answers with an error for the whole request.
+func (f *fetch) replyError(code protocol.ErrorCode) {
 	f.resp.ErrorCode = code
 	if code == protocol.ErrUnknownServerError && f.r.Version < 13 {
 		// Repeat the error for every partition, as Apache Kafka does when its handler throws an exception.
@@ -36,8 +36,8 @@ func (f *fetch) addPartition(i int) *protocol.FetchResponsePartition {
 	return f.resp.AddPartition(p.key.partition)
 }
 
-// answer sends the response, with the results of the last read.
-func (f *fetch) answer() {
+// reply sends the response, with the results of the last read.
+func (f *fetch) reply() {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
 		f.c.WaitingFetches.Add(-1)
@@ -116,7 +116,7 @@ func (f *fetch) answerPartition(i int) int64 {
 		if res.isBehind {
 			f.session.markUnread(f.partitions[i].key)
 		}
-		if must := f.session.changed(&res.out, f.partitions[i].key, f.full); !must && !f.full {
+		if must := f.session.noteIfChanged(&res.out, f.partitions[i].key, f.full); !must && !f.full {
 			res.region.Release()
 			return 0
 		}

@@ -124,16 +124,16 @@ func (f *fetch) createSession(usesIDs bool) {
 	defer f.session.mu.Unlock()
 	f.session.replicaEpoch = f.replicaEpoch
 	for _, e := range f.session.partitions {
-		f.feed(e.Value.(*sessionPartition))
+		f.addToFeed(e.Value.(*sessionPartition))
 	}
 }
 
 // isFed reports whether the session has a feed. If so, the fetch reads only the partitions that have changed.
 func (f *fetch) isFed() bool { return f.session != nil && f.session.feed != nil }
 
-// feed adds a partition to the session's feed. If this broker does not host the partition, the partition goes into
+// addToFeed adds a partition to the session's feed. If this broker does not host the partition, the partition goes into
 // session.unhosted instead, and addHosted tries again later. The caller must hold the session's lock.
-func (f *fetch) feed(p *sessionPartition) {
+func (f *fetch) addToFeed(p *sessionPartition) {
 	p.read = f.session.reads
 	name := p.name
 	if f.session.usesIDs {
@@ -168,7 +168,7 @@ func (f *fetch) addHosted() {
 		if e := f.session.partitions[p.key]; e == nil || e.Value.(*sessionPartition) != p {
 			delete(f.session.unhosted, p)
 		} else if p.read != f.session.reads {
-			if f.feed(p); p.entry != nil {
+			if f.addToFeed(p); p.entry != nil {
 				f.partitions = append(f.partitions, p.fetchPartition)
 			}
 		}
@@ -181,7 +181,7 @@ func (f *fetch) chooseForFollower() {
 	f.session.reads++
 	for i := range f.partitions {
 		if e := f.session.partitions[f.partitions[i].key]; e != nil {
-			f.feed(e.Value.(*sessionPartition))
+			f.addToFeed(e.Value.(*sessionPartition))
 		}
 	}
 	named := len(f.partitions)
@@ -216,19 +216,19 @@ func (f *fetch) addChangedLocked() {
 			continue // it has left the session
 		}
 		isRead := p.read == f.session.reads
-		if f.feed(p); !isRead {
+		if f.addToFeed(p); !isRead {
 			f.partitions = append(f.partitions, p.fetchPartition)
 		}
 	}
 }
 
-// parkOnFeed parks the request until a partition of the session changes, and then calls fetch.look to read again. It returns
+// parkOnFeed parks the request until a partition of the session changes, and then calls fetch.tryComplete to read again. It returns
 // false, without parking, if a partition has already changed.
 func (f *fetch) parkOnFeed() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
 	}
-	f.waiter = replication.Wait(nil, f.upTo, 1, func() { go f.look() }) // woken by the feed alone
+	f.waiter = replication.Wait(nil, f.upTo, 1, func() { go f.tryComplete() }) // woken by the feed alone
 	if !f.session.feed.Wait(f.waiter.Fire) {
 		f.waiter.Cancel()
 		return false

@@ -17,12 +17,12 @@ import (
 
 // fetch is one Fetch request, from decoding to its answer.
 //
-// HandleFetch decodes the request and finds its partitions. The method fetch.look then reads all partitions and responds if
-// there is enough data. Otherwise it parks the request with a waiter, which calls fetch.look again when enough bytes have
+// HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if
+// there is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have
 // arrived, the deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes
 // that read the final one. The structs of requests that never waited are reused.
 //
-// Invariant: only the call of fetch.look that sets fetch.ended sends the response.
+// Invariant: only the call of fetch.tryComplete that sets fetch.ended sends the response.
 type fetch struct {
 	h    *Handlers
 	r    *network.Request
@@ -49,11 +49,11 @@ type fetch struct {
 	hardLimit bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
 	deadline  time.Time
 
-	mu      sync.Mutex // serializes calls of fetch.look
+	mu      sync.Mutex // serializes calls of fetch.tryComplete
 	waiter  *replication.Waiter
 	expired network.Timer
 	late    atomic.Bool // the deadline has passed, or the connection closed
-	large   bool        // the fetch has reserved memory; see fetch.admit
+	large   bool        // the fetch has reserved memory; see fetch.reserveMemory
 	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer
 	// leader epoch, or for memory to down-convert records.
 	held    atomic.Bool
@@ -105,9 +105,9 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 		r.HangUp(err)
 		return
 	}
-	f.prepare()
+	f.loadSettings()
 	if code := f.openSession(); code != protocol.None {
-		f.refuse(code)
+		f.replyError(code)
 		return
 	}
 	if f.req.IsolationLevel < 0 || f.req.IsolationLevel > 1 {
@@ -116,12 +116,12 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 				f.h.sessions.remove(f.session.id, f.r.Session.Principal)
 			}
 			f.partitions, f.resp.SessionID = f.partitions[:0], f.req.SessionID
-			f.refuse(protocol.ErrUnknownServerError)
+			f.replyError(protocol.ErrUnknownServerError)
 			return
 		}
 	}
 	f.req.Reset()
-	f.look()
+	f.tryComplete()
 }
 
 // decode decodes the request. It also applies the server's limit on long topic names that are repeated for many partitions.
@@ -157,8 +157,8 @@ func (f *fetch) reset() {
 	f.held.Store(false)
 }
 
-// prepare copies the settings that apply to the whole request.
-func (f *fetch) prepare() {
+// loadSettings copies the settings that apply to the whole request.
+func (f *fetch) loadSettings() {
 	f.replica, f.replicaID, f.replicaEpoch = f.req.ReplicaID >= 0, f.req.ReplicaID, f.req.ReplicaEpoch
 	if f.replica {
 		f.r.CountIn(&f.h.ByFollowers)
@@ -166,7 +166,7 @@ func (f *fetch) prepare() {
 		f.r.CountIn(&f.h.ByConsumers)
 	}
 	if f.replica && f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Allowed {
-		request.Exempt(f.r)
+		request.ExemptFromQuota(f.r)
 	}
 	f.holdUntil, f.rack = f.r.Received.Add(earlyFollowerHold), ""
 	if !f.replica && len(f.req.RackID) > 0 && f.h.Config().Broker().Replication.SelectorClass == rackAwareSelector {
@@ -176,7 +176,7 @@ func (f *fetch) prepare() {
 	f.maxBytes = int64(f.req.MaxBytes)
 	if !f.replica {
 		f.maxBytes = min(f.maxBytes, int64(f.h.Config().Broker().Network.FetchMaxBytes))
-		if most, ok := f.c.Usage.Most(f.h.Quotas, f.r.Session.Principal.Name, f.r.ClientID, f.r.Received); ok {
+		if most, ok := f.c.Usage.MaxFetchBytes(f.h.Quotas, f.r.Session.Principal.Name, f.r.ClientID, f.r.Received); ok {
 			f.maxBytes = min(f.maxBytes, most)
 		}
 	}
@@ -210,7 +210,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		if id != 0 {
 			f.h.sessions.remove(id, f.r.Session.Principal)
 		}
-		f.admit(asked)
+		f.reserveMemory(asked)
 		f.takePartitions(usesIDs)
 		if epoch == initialSessionEpoch && f.r.Version >= 7 {
 			f.createSession(usesIDs)
@@ -226,7 +226,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	if session.feed == nil {
 		asked += size
 	}
-	f.admit(asked)
+	f.reserveMemory(asked)
 	session.mu.Lock()
 	defer session.mu.Unlock()
 	if epoch != session.epoch {
@@ -248,7 +248,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		}
 		for _, n := range forgotten.Partitions {
 			key.partition = n
-			session.forget(key)
+			session.removePartitions(key)
 		}
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
@@ -258,7 +258,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		f.c.Follower.Store(0) // the connection may be closed as idle, while the follower fetches over another
 		return protocol.None
 	}
-	if session.memory != memory && !f.h.sessions.resized(session) {
+	if session.memory != memory && !f.h.sessions.updateTotals(session) {
 		return protocol.ErrFetchSessionIDNotFound
 	}
 	f.session, f.full = session, false
@@ -276,9 +276,9 @@ func (f *fetch) openSession() protocol.ErrorCode {
 // fetchPartitionMemory is about how much memory a partition of a fetch takes until the answer is sent.
 const fetchPartitionMemory = 64 + int(unsafe.Sizeof(fetchPartition{})+unsafe.Sizeof(fetchResult{}))
 
-// admit reserves memory for a fetch of the given number of partitions, and blocks until it is available. A small fetch
+// reserveMemory reserves memory for a fetch of the given number of partitions, and blocks until it is available. A small fetch
 // needs no reservation.
-func (f *fetch) admit(partitions int) {
+func (f *fetch) reserveMemory(partitions int) {
 	memory := int64(partitions*fetchPartitionMemory + len(f.r.Body))
 	if memory <= network.FreeMemory {
 		return

@@ -77,7 +77,7 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 	r.Reply(resp)
 }
 
-// segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [network.Budget]
+// segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [network.ResponseBudget]
 // like bytes of the response, which limits the work that repeated partitions can cause.
 const segmentLookBytes = 256
 
@@ -97,7 +97,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if req.ReplicaID < 0 && (req.IsolationLevel < 0 || req.IsolationLevel > 1) {
 		return protocol.ErrUnknownServerError // Apache's handler throws an exception here
 	}
-	partition, err := h.Hosted(topic, asked.Partition)
+	partition, err := h.HostedPartition(topic, asked.Partition)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (h *Handlers) epochEnd(r *network.Request, topic string, asked *kmsg.Offset
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}
-	partition, err := h.Hosted(topic, asked.Partition)
+	partition, err := h.HostedPartition(topic, asked.Partition)
 	if err != nil {
 		return -1, -1, err
 	}

@@ -26,7 +26,7 @@ type Handlers struct {
 	ByConsumers, ByFollowers network.APIMetrics
 
 	sending    replication.Throttle
-	sessions   *sessions
+	sessions   *sessionCache
 	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 }
 
@@ -50,7 +50,7 @@ const (
 // partitions that this broker has just begun to lead.
 func (h *Handlers) HurryFollowers() {
 	h.hurryUntil.Store(time.Now().Add(hurriedPeriod).UnixNano())
-	for _, feed := range h.sessions.feeds() {
+	for _, feed := range h.sessions.followerFeeds() {
 		feed.Interrupt()
 	}
 }

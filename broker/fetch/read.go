@@ -189,7 +189,7 @@ func (f *fetch) find(image *metadata.Image, p *fetchPartition) (*replication.Par
 	} else if !f.h.Authorize(f.r, acl.Read, acl.Topic(name)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
-	partition, err := f.h.Hosted(name, p.key.partition)
+	partition, err := f.h.HostedPartition(name, p.key.partition)
 	if err != nil {
 		return nil, err
 	}
@@ -358,7 +358,7 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 	}
 	f.h.Sockets.ReportFault(err, "api", "Fetch", "topic", p.name, "partition", p.key.partition)
 	if level, ok := request.LogLevelOf(code); ok {
-		f.h.Logger.Log(f.h.Done, level, "fetch failed", "topic", p.name, "partition", p.key.partition, "err", err)
+		f.h.Logger.Log(f.h.Ctx, level, "fetch failed", "topic", p.name, "partition", p.key.partition, "err", err)
 	}
 	if code == protocol.ErrKafkaStorageError && f.r.Version <= 5 {
 		code = protocol.ErrNotLeaderOrFollower

@@ -55,10 +55,10 @@ type session struct {
 	// unhosted has the partitions of a follower's session that this broker did not host when it last checked.
 	unhosted map[*sessionPartition]struct{}
 
-	lastUsed time.Time // guarded by sessions.mu, as are the fields below
+	lastUsed time.Time // guarded by sessionCache.mu, as are the fields below
 	created  time.Time
 	size     int
-	held     int64 // this session's share of sessions.held
+	held     int64 // this session's share of sessionCache.held
 }
 
 // notTold is stored as a sessionPartition's high watermark to force the partition into the next response. It differs from
@@ -75,11 +75,11 @@ type sessionPartition struct {
 	read  uint32 // the value of session.reads when a request last selected this partition for reading
 }
 
-// sessions holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
+// sessionCache holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
 // the field memory their approximate total size in bytes.
 //
-// Lock order: session.mu, sessions.mu.
-type sessions struct {
+// Lock order: session.mu, sessionCache.mu.
+type sessionCache struct {
 	slots  int
 	memory int64
 
@@ -89,13 +89,13 @@ type sessions struct {
 	evicted int64
 }
 
-func newSessions(slots int, memory int64) *sessions {
-	return &sessions{slots: slots, memory: max(memory, request.MinSessionMemory), byID: map[int32]*session{}}
+func newSessions(slots int, memory int64) *sessionCache {
+	return &sessionCache{slots: slots, memory: max(memory, request.MinSessionMemory), byID: map[int32]*session{}}
 }
 
 // get returns a session and its number of partitions. It returns nil if the session does not exist or
 // belongs to another principal. Apache Kafka lets every client that knows the id continue the session.
-func (s *sessions) get(id int32, who auth.Principal) (*session, int) {
+func (s *sessionCache) get(id int32, who auth.Principal) (*session, int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	session := s.byID[id]
@@ -106,9 +106,9 @@ func (s *sessions) get(id int32, who auth.Principal) (*session, int) {
 	return session, session.size
 }
 
-// resized updates the totals after a request has changed a session. The session's lock is held. If the session has grown
+// updateTotals updates the totals after a request has changed a session. The session's lock is held. If the session has grown
 // and there is not enough memory, resized deletes it and reports false.
-func (s *sessions) resized(session *session) bool {
+func (s *sessionCache) updateTotals(session *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byID[session.id] != session {
@@ -124,7 +124,7 @@ func (s *sessions) resized(session *session) bool {
 	return true
 }
 
-func (s *sessions) deleteLocked(session *session) {
+func (s *sessionCache) deleteLocked(session *session) {
 	delete(s.byID, session.id)
 	if session.feed != nil {
 		session.feed.Close()
@@ -133,7 +133,7 @@ func (s *sessions) deleteLocked(session *session) {
 	session.held = 0
 }
 
-func (s *sessions) remove(id int32, who auth.Principal) {
+func (s *sessionCache) remove(id int32, who auth.Principal) {
 	s.mu.Lock()
 	if session := s.byID[id]; session != nil && session.owner == who {
 		s.deleteLocked(session)
@@ -141,8 +141,8 @@ func (s *sessions) remove(id int32, who auth.Principal) {
 	s.mu.Unlock()
 }
 
-// feeds returns the feeds of all followers.
-func (s *sessions) feeds() []*replication.Feed {
+// followerFeeds returns the feeds of all followers.
+func (s *sessionCache) followerFeeds() []*replication.Feed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var feeds []*replication.Feed
@@ -155,7 +155,7 @@ func (s *sessions) feeds() []*replication.Feed {
 }
 
 // count returns the number of sessions, the number of partitions in them, and the number of evictions.
-func (s *sessions) count() (sessions, partitions int, evicted int64) {
+func (s *sessionCache) count() (sessions, partitions int, evicted int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, session := range s.byID {
@@ -166,7 +166,7 @@ func (s *sessions) count() (sessions, partitions int, evicted int64) {
 
 // create makes a session for the partitions of a full fetch. It returns nil if there is no room: the client is then served
 // without a session. feed is nil except for a follower.
-func (s *sessions) create(partitions []fetchPartition, owner auth.Principal, usesIDs, replica bool, feed *replication.Feed) *session {
+func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal, usesIDs, replica bool, feed *replication.Feed) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -208,7 +208,7 @@ func (s *sessions) create(partitions []fetchPartition, owner auth.Principal, use
 //   - the session that was unused for the longest time, if that is at least sessionEvictionAge;
 //   - otherwise the smallest session that is older than sessionEvictionAge, if it is smaller than the new one. A
 //     follower's new session removes a consumer's of any size, and a consumer's never removes a follower's.
-func (s *sessions) evictLocked(now time.Time, size int, replica bool) bool {
+func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
 	var oldest, smallest *session
 	for _, c := range s.byID {
 		if oldest == nil || c.lastUsed.Before(oldest.lastUsed) {
@@ -258,7 +258,7 @@ func (p *fetchPartition) sessionMemory() int64 {
 	return request.SessionPartitionMemory + int64(len(p.name))
 }
 
-func (f *session) forget(key fetchKey) {
+func (f *session) removePartitions(key fetchKey) {
 	if e := f.partitions[key]; e != nil {
 		f.memory -= e.Value.(*sessionPartition).sessionMemory()
 		if entry := e.Value.(*sessionPartition).entry; entry != nil {
@@ -269,9 +269,9 @@ func (f *session) forget(key fetchKey) {
 	}
 }
 
-// changed reports whether an incremental response must include the partition, and records the offsets that the client is
+// noteIfChanged reports whether an incremental response must include the partition, and records the offsets that the client is
 // sent. Only incremental responses change the order of the partitions.
-func (f *session) changed(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
+func (f *session) noteIfChanged(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
 	e := f.partitions[key]
 	if e == nil {
 		return out.RecordsSize > 0 || out.ErrorCode != protocol.None

@@ -36,13 +36,13 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 		for _, p := range partitions(request.MinSessionMemory/60_000, 29_000) {
 			first.put(p)
 		}
-		if !s.resized(first) {
+		if !s.updateTotals(first) {
 			t.Fatal("the first session has gone")
 		}
 		for _, p := range partitions(request.MinSessionMemory/60_000, 28_000) {
 			first.put(p)
 		}
-		if s.resized(first) {
+		if s.updateTotals(first) {
 			t.Fatal("the first session has become too large")
 		}
 		if got, _ := s.get(first.id, alice); got != nil {

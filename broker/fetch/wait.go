@@ -7,16 +7,16 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// look reads every partition, and sends the response if there is enough data or the wait time has expired. Otherwise it
+// tryComplete reads every partition, and sends the response if there is enough data or the wait time has expired. Otherwise it
 // parks the request.
-func (f *fetch) look() {
-	if f.lookLocked() {
-		f.answer() // safe without the lock: any later call sees f.ended
+func (f *fetch) tryComplete() {
+	if f.tryCompleteLocked() {
+		f.reply() // safe without the lock: any later call sees f.ended
 	}
 }
 
-// lookLocked is the part of look that runs under f.mu, which it locks itself. It reports whether to send the response.
-func (f *fetch) lookLocked() bool {
+// tryCompleteLocked is the part of look that runs under f.mu, which it locks itself. It reports whether to send the response.
+func (f *fetch) tryCompleteLocked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for !f.ended {
@@ -61,7 +61,7 @@ func (f *fetch) mayWait() bool {
 	return false
 }
 
-// park parks the request until enough bytes have arrived, and then calls fetch.look again. It returns false, without
+// park parks the request until enough bytes have arrived, and then calls fetch.tryComplete again. It returns false, without
 // parking, if the bytes arrived while the waiter was being registered.
 func (f *fetch) park() bool {
 	if f.waiter != nil {
@@ -74,10 +74,10 @@ func (f *fetch) park() bool {
 			partitions = append(partitions, hosted)
 		}
 	}
-	f.waiter = replication.Wait(partitions, f.upTo, f.minBytes, func() { go f.look() })
-	available := f.available()
+	f.waiter = replication.Wait(partitions, f.upTo, f.minBytes, func() { go f.tryComplete() })
+	available := f.availableBytes()
 	if available >= f.minBytes {
-		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.look itself
+		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.tryComplete itself
 	}
 	f.waiter.AddAvailable(available)
 	f.waitFor(f.waiter)
@@ -130,8 +130,8 @@ func (f *fetch) goOn(waiter *replication.Waiter) {
 	}
 }
 
-// available estimates how many bytes could be read from the partitions now.
-func (f *fetch) available() int64 {
+// availableBytes estimates how many bytes could be read from the partitions now.
+func (f *fetch) availableBytes() int64 {
 	if f.held.Load() {
 		// Existing records do not count: the fetch is waiting for this broker to learn the leader epoch, or for memory to
 		// down-convert them.

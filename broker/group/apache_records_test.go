@@ -38,12 +38,12 @@ func TestTargetsOfAnEarlierEpochAreComputedAgain(t *testing.T) {
 	t.Run("consumer", func(t *testing.T) {
 		s := newConsumers(t, map[string]int32{"orders": 2})
 		m := &client{id: "a", names: []string{"orders"}}
-		s.settle(m)
+		s.finishChange(m)
 		g := s.core.groups["g"]
 		g.consumer.epoch++
 		s.save([]*write{{records: g.consumerGroupRecords()[:1]}}, func(any) {})
 		s.reload()
-		s.settle(m)
+		s.finishChange(m)
 		if stored := s.storedEpoch(keyConsumerTargetEpoch); m.epoch != stored {
 			t.Errorf("the member is in epoch %d, and the targets are of epoch %d", m.epoch, stored)
 		}
@@ -69,14 +69,14 @@ func TestLeaveAfterLoadAsksForNewTargets(t *testing.T) {
 	t.Run("consumer", func(t *testing.T) {
 		s := newConsumers(t, map[string]int32{"orders": 2})
 		a, b := &client{id: "a", names: []string{"orders"}}, &client{id: "b", names: []string{"orders"}}
-		s.settle(a, b)
+		s.finishChange(a, b)
 		s.reload()
 		b.epoch = epochLeave
 		s.beat(b)
 		if group, targets := s.storedEpoch(keyConsumerGroup), s.storedEpoch(keyConsumerTargetEpoch); group <= targets {
 			t.Errorf("the group is in epoch %d, and the targets are of epoch %d", group, targets)
 		}
-		if s.settle(a); len(a.owned) != 2 {
+		if s.finishChange(a); len(a.owned) != 2 {
 			t.Errorf("the other member has %v", a.owned)
 		}
 	})
@@ -102,13 +102,13 @@ func TestRecordOfUnusedPatternIsDeleted(t *testing.T) {
 		return protocol.AppendString(memberKey(keyConsumerRegexp, "g", ""), false, pattern)
 	}
 	a, b := &client{id: "a", pattern: ptr("ord.*")}, &client{id: "b", pattern: ptr("o.*")}
-	s.settle(a, b)
+	s.finishChange(a, b)
 	value := append([]byte{0, 0, 1}, make([]byte, 17)...)
 	s.save([]*write{{records: []record{{keyOf("ord.*"), value}, {keyOf("o.*"), value}}}}, func(any) {})
 	s.reload()
 	b.epoch = epochLeave
 	s.beat(b)
-	s.settle(a)
+	s.finishChange(a)
 	_, used := s.log[string(keyOf("ord.*"))]
 	_, unused := s.log[string(keyOf("o.*"))]
 	if !used || unused {

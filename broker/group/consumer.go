@@ -52,7 +52,7 @@ type subscribedTopic struct {
 //   - if a subscription or a topic has changed, reassign computes new targets and raises the epoch;
 //   - reconcile moves the member one step towards its target.
 type consumerGroup struct {
-	roster[topicPartition, partitionSet, *consumerMember]
+	memberTable[topicPartition, partitionSet, *consumerMember]
 
 	topics        map[string]subscribedTopic
 	topicsVersion int64 // Topics.Version at the time when the topics map was built
@@ -90,7 +90,7 @@ func (cg *consumerGroup) noteLeft(id string) {
 
 // consumerMember is one member of a consumer group.
 type consumerMember struct {
-	assignee[topicPartition, partitionSet]
+	memberBase[topicPartition, partitionSet]
 
 	names          []string // the topics that the member subscribes to by name, sorted
 	pattern        string
@@ -113,8 +113,8 @@ func newConsumerGroup(cfg *Config) *consumerGroup {
 	return cg
 }
 
-// subscribed returns the topics that the member subscribes to, by name or by pattern, sorted.
-func (m *consumerMember) subscribed() []string {
+// subscribedTopics returns the topics that the member subscribes to, by name or by pattern, sorted.
+func (m *consumerMember) subscribedTopics() []string {
 	if len(m.matched) == 0 {
 		return m.names
 	}
@@ -125,7 +125,7 @@ func (m *consumerMember) subscribed() []string {
 
 // wantsTarget reports whether the member is subscribed to all topics in its target assignment.
 func (m *consumerMember) wantsTarget(topics Topics) bool {
-	wanted := m.subscribed()
+	wanted := m.subscribedTopics()
 	for p := range m.target {
 		if _, ok := slices.BinarySearch(wanted, topics.Name(p.topic)); !ok {
 			return false
@@ -143,7 +143,7 @@ func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
 	if m.matchedVersion == topics.Version() {
 		return
 	}
-	found, ok := patterns.matching(m.pattern, m.regexp)
+	found, ok := patterns.matchingTopics(m.pattern, m.regexp)
 	if ok && found.complete && patterns.version == topics.Version() {
 		m.matched, m.matchedVersion = found.names, topics.Version()
 		return
@@ -164,7 +164,7 @@ func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
 }
 
 // patternTopics holds the topics that each pattern matches. Matching can be slow, so the shell (the code around the pure
-// [core]) does it before it locks the core; see matchTopics. If the shell has not done so, the method patternTopics.matching
+// [core]) does it before it locks the core; see matchTopics. If the shell has not done so, the method patternTopics.matchingTopics
 // tests all topic names itself.
 type patternTopics struct {
 	version int64 // Topics.Version at the time when the patterns were matched
@@ -179,9 +179,9 @@ func newPatternTopics(topics Topics) *patternTopics {
 	return &patternTopics{version: topics.Version(), names: sync.OnceValue(topics.Names), found: map[string]patternMatch{}}
 }
 
-// matching returns the topics that a pattern matches. ok is false if the shell has not matched this pattern, which happens
+// matchingTopics returns the topics that a pattern matches. ok is false if the shell has not matched this pattern, which happens
 // when another member introduced the pattern concurrently. The pattern is then matched for the next heartbeat.
-func (t *patternTopics) matching(text string, p *pattern.Pattern) (found patternMatch, ok bool) {
+func (t *patternTopics) matchingTopics(text string, p *pattern.Pattern) (found patternMatch, ok bool) {
 	found, ok = t.found[text]
 	if !ok && t.names != nil {
 		steps := math.MaxInt
@@ -199,7 +199,7 @@ func (cg *consumerGroup) lookUpTopics(topics Topics) (changed bool) {
 	for _, m := range cg.members {
 		m.match(topics, patterns)
 		complete = complete && (m.regexp == nil || m.matchedVersion == topics.Version())
-		for _, name := range m.subscribed() {
+		for _, name := range m.subscribedTopics() {
 			if _, ok := now[name]; ok {
 				continue
 			}
@@ -215,29 +215,29 @@ func (cg *consumerGroup) lookUpTopics(topics Topics) (changed bool) {
 	return changed
 }
 
-// assign computes the target of every member.
-func (cg *consumerGroup) assign() {
+// computeTargets computes the target of every member.
+func (cg *consumerGroup) computeTargets() {
 	subscriptions := make([]consumerSubscription, 0, len(cg.members))
 	for _, id := range sortedKeys(cg.members) {
 		m := cg.members[id]
 		s := consumerSubscription{member: m.common()}
-		for _, name := range m.subscribed() {
+		for _, name := range m.subscribedTopics() {
 			if t, ok := cg.topics[name]; ok {
 				s.topics = append(s.topics, t)
 			}
 		}
 		subscriptions = append(subscriptions, s)
 	}
-	if cg.assignor() == rangeAssignor {
+	if cg.chooseAssignor() == rangeAssignor {
 		assignRanges(subscriptions)
 	} else {
 		assignUniformly(subscriptions)
 	}
 }
 
-// assignor returns the assignor that most members request. In a tie, the one that comes first in the configuration wins. If
+// chooseAssignor returns the assignor that most members request. In a tie, the one that comes first in the configuration wins. If
 // no member requests one, the first configured assignor is used.
-func (cg *consumerGroup) assignor() string {
+func (cg *consumerGroup) chooseAssignor() string {
 	votes := map[string]int{}
 	for _, m := range cg.members {
 		if m.assignor != "" {

@@ -16,14 +16,14 @@ const (
 
 // consumerSubscription is the input of the assignors for one member: the topics that it subscribes to and that exist.
 type consumerSubscription struct {
-	member *assignee[topicPartition, partitionSet] // the member whose target assignment is computed
+	member *memberBase[topicPartition, partitionSet] // the member whose target assignment is computed
 	topics []subscribedTopic
 }
 
 // assignRanges gives every member a contiguous range of the partitions of each of its topics. The subscriptions are sorted
 // by member id.
 func assignRanges(subscriptions []consumerSubscription) {
-	byTopic := map[subscribedTopic][]*assignee[topicPartition, partitionSet]{}
+	byTopic := map[subscribedTopic][]*memberBase[topicPartition, partitionSet]{}
 	for _, s := range subscriptions {
 		s.member.target = partitionSet{}
 		for _, t := range s.topics {
@@ -91,7 +91,7 @@ func assignUniformly(subscriptions []consumerSubscription) {
 		for n, owner := range t.owners {
 			if owner < 0 {
 				t.owners[n] = least.first()
-				least.change(t.owners[n], 1)
+				least.addLoad(t.owners[n], 1)
 			}
 		}
 	}
@@ -105,8 +105,8 @@ func assignUniformly(subscriptions []consumerSubscription) {
 			for n := len(t.owners) - 1; n >= 0; n-- {
 				if from, to := t.owners[n], least.first(); load[from] > load[to]+1 {
 					t.owners[n] = to
-					least.change(from, -1)
-					least.change(to, 1)
+					least.addLoad(from, -1)
+					least.addLoad(to, 1)
 					moved = true
 				}
 			}
@@ -130,15 +130,15 @@ type topicOwners struct {
 	owners      []int // indexed by partition; -1 if the partition has no owner
 }
 
-// leastLoaded is a heap of subscribers, ordered by their number of partitions and then by index.
-type leastLoaded struct {
+// loadHeap is a heap of subscribers, ordered by their number of partitions and then by index.
+type loadHeap struct {
 	load     []int // the number of partitions of each member, by subscription index
 	heap     []int // subscribers of one topic
 	position map[int]int
 }
 
-func newLeastLoaded(load, subscribers []int) *leastLoaded {
-	l := &leastLoaded{load: load, heap: slices.Clone(subscribers), position: make(map[int]int, len(subscribers))}
+func newLeastLoaded(load, subscribers []int) *loadHeap {
+	l := &loadHeap{load: load, heap: slices.Clone(subscribers), position: make(map[int]int, len(subscribers))}
 	slices.SortFunc(l.heap, l.compare) // a sorted list is a heap
 	for i, s := range l.heap {
 		l.position[s] = i
@@ -146,32 +146,32 @@ func newLeastLoaded(load, subscribers []int) *leastLoaded {
 	return l
 }
 
-func (l *leastLoaded) compare(a, b int) int {
+func (l *loadHeap) compare(a, b int) int {
 	return cmp.Or(cmp.Compare(l.load[a], l.load[b]), cmp.Compare(a, b))
 }
 
-func (l *leastLoaded) first() int { return l.heap[0] }
+func (l *loadHeap) first() int { return l.heap[0] }
 
-// change adds to the load of a subscriber.
-func (l *leastLoaded) change(subscriber, by int) {
+// addLoad adds to the load of a subscriber.
+func (l *loadHeap) addLoad(subscriber, by int) {
 	l.load[subscriber] += by
 	heap.Fix(l, l.position[subscriber])
 }
 
 // Len implements heap.Interface.
-func (l *leastLoaded) Len() int { return len(l.heap) }
+func (l *loadHeap) Len() int { return len(l.heap) }
 
 // Less implements heap.Interface.
-func (l *leastLoaded) Less(i, j int) bool { return l.compare(l.heap[i], l.heap[j]) < 0 }
+func (l *loadHeap) Less(i, j int) bool { return l.compare(l.heap[i], l.heap[j]) < 0 }
 
 // Swap implements heap.Interface.
-func (l *leastLoaded) Swap(i, j int) {
+func (l *loadHeap) Swap(i, j int) {
 	l.heap[i], l.heap[j] = l.heap[j], l.heap[i]
 	l.position[l.heap[i]], l.position[l.heap[j]] = i, j
 }
 
 // Push implements heap.Interface. Nothing is added.
-func (l *leastLoaded) Push(any) {}
+func (l *loadHeap) Push(any) {}
 
 // Pop implements heap.Interface. Nothing is removed.
-func (l *leastLoaded) Pop() any { return nil }
+func (l *loadHeap) Pop() any { return nil }

@@ -34,12 +34,12 @@ func (c *core) consumerHeartbeat(e consumerHeartbeatEvent) {
 func heartbeatFailed(version int16, err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = version
-	resp.ErrorCode, resp.ErrorMessage = explain(err)
+	resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
 	return resp
 }
 
-// explain returns the error code and the message of an error for an answer.
-func explain(err error) (code int16, message *string) {
+// codeAndMessage returns the error code and the message of an error for an answer.
+func codeAndMessage(err error) (code int16, message *string) {
 	var explained *protocol.Error
 	if errors.As(err, &explained) {
 		return int16(explained.Code), &explained.Message
@@ -155,9 +155,9 @@ func (cg *consumerGroup) update(m *consumerMember, req *kmsg.ConsumerGroupHeartb
 		m.classic, change = nil, memberChanged
 	}
 	if req.ServerAssignor != nil && *req.ServerAssignor != m.assignor {
-		before := cg.assignor()
+		before := cg.chooseAssignor()
 		m.assignor, change = *req.ServerAssignor, memberChanged
-		if cg.assignor() != before {
+		if cg.chooseAssignor() != before {
 			change = groupChanged
 		}
 	}
@@ -270,9 +270,9 @@ func (c *core) staticGraceMs(g *group) int64 {
 	return max(0, (s.ConsumerSessionTimeout - 2*s.ConsumerHeartbeatInterval).Milliseconds())
 }
 
-// advance computes new targets if the member's subscription or the topics have changed, and then moves the member one
+// reconcileMember computes new targets if the member's subscription or the topics have changed, and then moves the member one
 // step towards its target. It returns the records to write.
-func (c *core) advance(g *group, m *consumerMember, topics Topics, owned partitionSet, changed memberChange, joining bool) []record {
+func (c *core) reconcileMember(g *group, m *consumerMember, topics Topics, owned partitionSet, changed memberChange, joining bool) []record {
 	cg := g.consumer
 	var records []record
 	if changed != memberUnchanged {
@@ -283,7 +283,7 @@ func (c *core) advance(g *group, m *consumerMember, topics Topics, owned partiti
 	if changed == groupChanged || cg.topicsVersion != topics.Version() {
 		loaded, needed := cg.topics == nil, changed == groupChanged || cg.staleTargets
 		if cg.lookUpTopics(topics) || needed {
-			records = append(records, c.reassign(g, loaded && !needed)...)
+			records = append(records, c.bumpEpochAndAssign(g, loaded && !needed)...)
 		}
 	}
 	moved := cg.reconcile(m, owned, nil)
@@ -302,7 +302,7 @@ func (c *core) advance(g *group, m *consumerMember, topics Topics, owned partiti
 func (c *core) consumerStep(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
 	before, epoch := m.assigned, m.epoch
 	g.consumer.takeBack(m, e.req.MemberEpoch, owned)
-	records := c.advance(g, m, e.topics, owned, changed, joining)
+	records := c.reconcileMember(g, m, e.topics, owned, changed, joining)
 
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version = e.req.Version
@@ -339,12 +339,12 @@ func (c *core) heartbeatIntervalMs(g *group, m *consumerMember) int64 {
 	return interval
 }
 
-// reassign computes new target assignments, increments the group epoch and returns the records to write. If onlyIfMoved is
+// bumpEpochAndAssign computes new target assignments, increments the group epoch and returns the records to write. If onlyIfMoved is
 // true and no target has changed, the epoch stays the same.
-func (c *core) reassign(g *group, onlyIfMoved bool) []record {
+func (c *core) bumpEpochAndAssign(g *group, onlyIfMoved bool) []record {
 	cg := g.consumer
 	var records []record
-	for _, m := range cg.retarget(cg.assign) {
+	for _, m := range cg.updateTargets(cg.computeTargets) {
 		records = append(records, g.targetRecord(m))
 	}
 	if onlyIfMoved && len(records) == 0 {
@@ -382,7 +382,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 	}
 	switch {
 	case g.consumer.topics != nil:
-		records = append(records, c.reassign(g, false)...)
+		records = append(records, c.bumpEpochAndAssign(g, false)...)
 	// The group has had no heartbeat since it was loaded, and is now empty. Write a record anyway: after the next load, its
 	// timestamp tells when the group became empty.
 	case len(g.consumer.members) == 0:
@@ -402,7 +402,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 }
 
 func (cg *consumerGroup) removeLate(c *core, g *group) (removed int, records []record) {
-	late := cg.late(c.now.monotonicMs)
+	late := cg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
 		records = c.removeConsumers(g, late)
 	}
@@ -423,7 +423,7 @@ func (g *group) showConsumers() {
 	g.state, g.subscribed, g.subscribedKnown = stateEmpty, nil, true
 	for _, m := range g.consumer.members {
 		g.state = stateStable
-		g.subscribed = append(g.subscribed, m.subscribed()...)
+		g.subscribed = append(g.subscribed, m.subscribedTopics()...)
 		if m.regexp != nil && m.matchedVersion < 0 { // the pattern has not been matched since the group was loaded
 			g.subscribedKnown = false
 		}

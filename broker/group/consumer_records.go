@@ -218,8 +218,8 @@ func (cg *consumerGroup) dropUnusedPatterns() (tombstones []record) {
 	return tombstones
 }
 
-// consumer loads a record of a consumer group.
-func (l *loader) consumer(r *loadedRecord) error {
+// loadConsumerRecord loads a record of a consumer group.
+func (l *loader) loadConsumerRecord(r *loadedRecord) error {
 	g := l.core.groups[r.groupID]
 	if r.isTombstone && (g == nil || g.consumer == nil) {
 		return nil

@@ -40,7 +40,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 			return nil
 		}
 		cg := g.consumer
-		out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = cg.stateName(), cg.epoch, cg.epoch, cg.assignor()
+		out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = cg.stateName(), cg.epoch, cg.epoch, cg.chooseAssignor()
 		members := make([]consumerMember, 0, len(cg.members))
 		for _, memberID := range sortedKeys(cg.members) {
 			members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified

@@ -54,7 +54,7 @@ func newConsumers(t *testing.T, counts map[string]int32) *consumers {
 }
 
 func (s *consumers) step(event any) {
-	out := s.core.step(instant{s.nowMs, s.nowMs}, event)
+	out := s.core.step(eventTime{s.nowMs, s.nowMs}, event)
 	for _, f := range out.replies {
 		f()
 	}
@@ -129,8 +129,8 @@ func (s *consumers) beat(m *client) *kmsg.ConsumerGroupHeartbeatResponse {
 	return resp
 }
 
-// settle has all members send heartbeats until nothing changes any more.
-func (s *consumers) settle(members ...*client) {
+// finishChange has all members send heartbeats until nothing changes any more.
+func (s *consumers) finishChange(members ...*client) {
 	for range 20 {
 		for _, m := range members {
 			if m.epoch >= 0 {
@@ -171,11 +171,11 @@ func TestConsumerGroupSharesPartitions(t *testing.T) {
 	if len(b.owned) != 0 {
 		t.Errorf("the second member has %d partitions before the first has given them up", len(b.owned))
 	}
-	s.settle(a, b)
+	s.finishChange(a, b)
 	if len(a.owned) != 3 || len(b.owned) != 3 || a.epoch != 3 || b.epoch != 3 {
 		t.Errorf("%d and %d partitions in epochs %d and %d", len(a.owned), len(b.owned), a.epoch, b.epoch)
 	}
-	s.settle(a, b, c)
+	s.finishChange(a, b, c)
 	if len(a.owned) != 2 || len(b.owned) != 2 || len(c.owned) != 2 {
 		t.Errorf("%d, %d and %d partitions", len(a.owned), len(b.owned), len(c.owned))
 	}
@@ -186,7 +186,7 @@ func TestConsumerGroupSharesPartitions(t *testing.T) {
 		s.beat(b)
 	}
 	s.step(tickEvent{groupID: "g", atMs: s.core.groups["g"].armedMs})
-	s.settle(b)
+	s.finishChange(b)
 	if len(b.owned) != 6 {
 		t.Errorf("the last member has %d partitions", len(b.owned))
 	}
@@ -248,7 +248,7 @@ func TestConsumerGroupFollowsTopics(t *testing.T) {
 	a := &client{id: "a", pattern: ptr("clicks.*")}
 	s.beat(a)
 	s.topics = fixedTopics{2, map[string]int32{"clicks": 3, "clicks-2": 2, "other": 7}}
-	s.settle(a)
+	s.finishChange(a)
 	if len(a.owned) != 5 {
 		t.Errorf("%d partitions, want 5", len(a.owned))
 	}
@@ -325,7 +325,7 @@ func (s *consumers) reload() {
 			s.t.Fatal(err)
 		}
 	}
-	l.finish(instant{s.nowMs, s.nowMs})
+	l.activateGroups(eventTime{s.nowMs, s.nowMs})
 	before, after := s.core.groups["g"], next.groups["g"]
 	if before != nil && before.consumer != nil {
 		if after == nil || after.consumer == nil || after.consumer.epoch != before.consumer.epoch || len(after.consumer.members) != len(before.consumer.members) {
@@ -367,7 +367,7 @@ func TestLoadedConsumerGroupKeepsItsAssignment(t *testing.T) {
 		s := newConsumers(t, map[string]int32{"orders-1": 6})
 		pattern := "orders-.*"
 		members := []*client{{id: "a", pattern: &pattern}, {id: "b", names: []string{"orders-1"}}, {id: "c", pattern: &pattern}}
-		s.settle(members...)
+		s.finishChange(members...)
 		epoch := s.core.groups["g"].consumer.epoch
 		s.reload()
 		if leaves {
@@ -406,7 +406,7 @@ func TestOffsetsSetInAnEmptyConsumerGroupHaveTheirRetention(t *testing.T) {
 		}
 	}
 	m := &client{id: "m", names: []string{"a"}}
-	s.settle(m)
+	s.finishChange(m)
 	commit(m, 0)
 	m.epoch = epochLeave
 	s.beat(m)
@@ -477,7 +477,7 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 		}
 		g := s.core.groups["g"]
 		p := partitionKey{topic, 0}
-		s.core.setOffset(g, p, committed{offsetAndMetadata: offsetAndMetadata{offset: 7, leaderEpoch: -1, expireTimestampMs: -1, commitTimestampMs: s.nowMs}})
+		s.core.setOffset(g, p, committedOffset{offsetAndMetadata: offsetAndMetadata{offset: 7, leaderEpoch: -1, expireTimestampMs: -1, commitTimestampMs: s.nowMs}})
 		value := g.offsets[p].offsetAndMetadata
 		s.save([]*write{{timestampMs: s.nowMs, finish: func(*core, protocol.ErrorCode) {}, records: []record{{appendOffsetKey(nil, keyOffsetCommit, "g", p), appendOffsetValue(nil, &value)}}}}, s.step)
 		s.nowMs += 6 * day // the members send heartbeats
@@ -504,19 +504,19 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 // A member that goes while nothing can be written does not come back with the next load.
 func TestMemberThatLeftUnwrittenStaysAway(t *testing.T) {
 	leave := func(s *consumers, event any) {
-		for _, w := range s.core.step(instant{s.nowMs, s.nowMs}, event).writes {
+		for _, w := range s.core.step(eventTime{s.nowMs, s.nowMs}, event).writes {
 			s.step(writtenEvent{write: w, code: protocol.ErrNotEnoughReplicas})
 		}
 	}
 	t.Run("consumer", func(t *testing.T) {
 		s := newConsumers(t, map[string]int32{"a": 4})
 		m, other := &client{id: "m", names: []string{"a"}}, &client{id: "other", names: []string{"a"}}
-		s.settle(m, other)
+		s.finishChange(m, other)
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, "g", "m", epochLeave
 		event := consumerHeartbeatEvent{req: req, topics: s.topics, done: func(*kmsg.ConsumerGroupHeartbeatResponse) {}}
 		leave(s, event)
-		s.settle(other)
+		s.finishChange(other)
 		s.reload()
 		req.MemberID = "other"
 		leave(s, event)
@@ -576,7 +576,7 @@ func TestEachRevocationHasItsTimeout(t *testing.T) {
 			}
 		}
 	}
-	s.settle(a)
+	s.finishChange(a)
 	s.beat(members[1])
 	s.beat(a)
 	pass(40_000)
@@ -590,13 +590,13 @@ func TestEachRevocationHasItsTimeout(t *testing.T) {
 func TestStaticMemberThatLeftGivesUpPartitions(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"clicks": 4})
 	a, b := &client{id: "a", names: []string{"clicks"}, instanceID: ptr("i")}, &client{id: "b", names: []string{"clicks"}}
-	s.settle(a)
+	s.finishChange(a)
 	s.beat(b)
 	s.beat(a) // is told to give up two
 	left := *a
 	left.epoch = epochStaticLeave
 	s.beat(&left)
-	if s.settle(b); len(b.owned) != 2 {
+	if s.finishChange(b); len(b.owned) != 2 {
 		t.Errorf("the other member has %d partitions, want 2", len(b.owned))
 	}
 	s.reload()
@@ -605,9 +605,9 @@ func TestStaticMemberThatLeftGivesUpPartitions(t *testing.T) {
 // A member that begins anew under its old id, but with an instance id, does not keep partitions from itself.
 func TestMemberBecomesStatic(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"clicks": 4})
-	s.settle(&client{id: "a", names: []string{"clicks"}})
+	s.finishChange(&client{id: "a", names: []string{"clicks"}})
 	a := &client{id: "a", names: []string{"clicks"}, instanceID: ptr("i")}
-	if s.settle(a); len(a.owned) != 4 {
+	if s.finishChange(a); len(a.owned) != 4 {
 		t.Errorf("the member has %d of 4 partitions", len(a.owned))
 	}
 }
@@ -619,11 +619,11 @@ func TestHeartbeatWhoseWriteTimesOutIsRetriable(t *testing.T) {
 	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis = 1, "g", "m", 60_000
 	req.SubscribedTopicNames, req.Topics = []string{"a"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	code := protocol.None
-	out := s.core.step(instant{1, 1}, consumerHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+	out := s.core.step(eventTime{1, 1}, consumerHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		code = protocol.ErrorCode(r.ErrorCode)
 	}})
 	for _, w := range out.writes {
-		for _, f := range s.core.step(instant{5001, 5001}, writtenEvent{write: w, code: protocol.ErrRequestTimedOut}).replies {
+		for _, f := range s.core.step(eventTime{5001, 5001}, writtenEvent{write: w, code: protocol.ErrRequestTimedOut}).replies {
 			f()
 		}
 	}
@@ -637,7 +637,7 @@ func TestHeartbeatIntervalLeavesTimeForTheAnswer(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	s.beat(&client{id: "m", names: []string{"a"}})
 	for i, want := range []int32{500, 4000, 5000} {
-		s.core.step(instant{s.nowMs, s.nowMs}, writtenEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
+		s.core.step(eventTime{s.nowMs, s.nowMs}, writtenEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
 		if resp := s.beat(&client{id: fmt.Sprint("m", i), names: []string{"a"}}); resp.HeartbeatIntervalMillis != want {
 			t.Errorf("after a write of %d ms a member is to come after %d ms, want %d", 800*i, resp.HeartbeatIntervalMillis, want)
 		}
@@ -664,8 +664,8 @@ func TestFirstAssignorIsTheDefault(t *testing.T) {
 			if code != protocol.ErrUnsupportedAssignor {
 				t.Errorf("%+v: the member is answered %v", tt, code)
 			}
-		case code != protocol.None || g.consumer.assignor() != tt.want:
-			t.Errorf("%+v: the member is answered %v, and the group's assignor is %s", tt, code, g.consumer.assignor())
+		case code != protocol.None || g.consumer.chooseAssignor() != tt.want:
+			t.Errorf("%+v: the member is answered %v, and the group's assignor is %s", tt, code, g.consumer.chooseAssignor())
 		}
 	}
 }
@@ -697,7 +697,7 @@ func TestTopicsAreListedOnceForAllPatterns(t *testing.T) {
 	for i := range 20 {
 		members = append(members, &client{id: fmt.Sprint("m", i), pattern: ptr([]string{"a.*", "b.*"}[i%2])})
 	}
-	s.settle(members...)
+	s.finishChange(members...)
 	asked := 0
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, "g", "m0", members[0].epoch
@@ -717,7 +717,7 @@ func TestTopicsAreListedOnceForAllPatterns(t *testing.T) {
 func TestStaticMemberGetsNoHiddenTopicsWithItsPlace(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2, "hidden": 2})
 	m := &client{id: "m", instanceID: ptr("i"), pattern: ptr(".*")}
-	s.settle(m)
+	s.finishChange(m)
 	epoch := s.core.groups["g"].consumer.epoch
 	for _, visible := range [][]string{{"a", "hidden"}, {"a"}} {
 		m.epoch = epochStaticLeave
@@ -741,7 +741,7 @@ func TestStaticMemberGetsNoHiddenTopicsWithItsPlace(t *testing.T) {
 func TestMemberThatLeftAndGoesOnIsUnknown(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	m := &client{id: "m", names: []string{"a"}}
-	s.settle(m, &client{id: "other", names: []string{"a"}})
+	s.finishChange(m, &client{id: "other", names: []string{"a"}})
 	m.epoch = epochLeave
 	s.beat(m)
 	for id, want := range map[string]protocol.ErrorCode{"m": protocol.ErrUnknownMemberID, "new": protocol.ErrInvalidRequest} {

@@ -76,9 +76,9 @@ func New(opts Options) *Coordinator {
 }
 
 // now returns the current time on the monotonic clock and on the wall clock.
-func (c *Coordinator) now() instant {
+func (c *Coordinator) now() eventTime {
 	now := c.clock.Now()
-	return instant{monotonicMs: now.Sub(c.start).Milliseconds() + 1, wallMs: now.UnixMilli()}
+	return eventTime{monotonicMs: now.Sub(c.start).Milliseconds() + 1, wallMs: now.UnixMilli()}
 }
 
 // read calls f with the [core] that holds the group, while that core is locked.
@@ -100,7 +100,7 @@ func (c *Coordinator) TopicsDeleted(topics []Topic) {
 // TransactionCompleted notifies the coordinator that a producer's commit or abort marker has been written to a partition of
 // __consumer_offsets and is below the high watermark.
 func (c *Coordinator) TransactionCompleted(partition int32, producerID int64, committed bool) {
-	c.Tell(partition, transactionEvent{producerID: producerID, committed: committed})
+	c.Deliver(partition, transactionEvent{producerID: producerID, committed: committed})
 }
 
 // Stats returns the coordinator's counters and the current values of its gauges.
@@ -110,7 +110,7 @@ func (c *Coordinator) Stats() Stats {
 	c.mu.Unlock()
 	total.Stats = c.ledPartitions.Stats()
 	for _, p := range c.Partitions() {
-		p.Look(func(s *shard) { s.core.gauges(&total) })
+		p.Inspect(func(s *shard) { s.core.addGauges(&total) })
 	}
 	return total
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// instant is the time of an event, on both the monotonic clock and the wall clock.
-type instant struct {
+// eventTime is the time of an event, on both the monotonic clock and the wall clock.
+type eventTime struct {
 	monotonicMs int64 // for deadlines; starts near 1, never 0
 	wallMs      int64 // for timestamps in records
 }
@@ -35,7 +35,7 @@ type core struct {
 	// removed.
 	deletedShares []deletedShare
 
-	now instant // the time of the event that is being processed
+	now eventTime // the time of the event that is being processed
 	out actions
 }
 
@@ -43,7 +43,7 @@ type core struct {
 // sends the replies.
 type actions struct {
 	writes  []*write
-	wakes   []wake
+	wakes   []timerRequest
 	replies []func()
 
 	shareWork []*shareWork // runs outside the core; the result arrives as a shareWorkedEvent
@@ -73,20 +73,20 @@ type write struct {
 // record is a key and a value; a nil value is a tombstone.
 type record struct{ key, value []byte }
 
-// wake asks the shell to send a tickEvent for the group at the given time.
-type wake struct {
+// timerRequest asks the shell to send a tickEvent for the group at the given time.
+type timerRequest struct {
 	groupID string
 	atMs    int64
 }
 
 // These events are not requests. The events for requests are declared next to their handlers.
 type (
-	// tickEvent reports that a timer has fired, which the core requested with a [wake].
+	// tickEvent reports that a timer has fired, which the core requested with a [timerRequest].
 	tickEvent struct {
 		groupID string
 		atMs    int64
 	}
-	// lookEvent is a read-only access to the core. It calls the function look, which must not modify the core.
+	// lookEvent is a read-only access to the core. It calls the function lookUpCached, which must not modify the core.
 	lookEvent struct {
 		groupID string // the group that is read
 		every   bool   // all groups are read; groupID is ignored
@@ -119,7 +119,7 @@ func newCore(cfg *Config, memberID func() protocol.UUID, stats *Stats) *core {
 }
 
 // step processes one event. The caller owns the returned actions.
-func (c *core) step(now instant, event any) actions {
+func (c *core) step(now eventTime, event any) actions {
 	c.now, c.out = now, actions{}
 	c.expireDue(event)
 	switch e := event.(type) {
@@ -154,7 +154,7 @@ func (c *core) step(now instant, event any) actions {
 	case lookEvent:
 		e.look(c)
 	case tickEvent:
-		c.tick(e)
+		c.handleDeadlines(e)
 	case writtenEvent:
 		if len(e.write.records) > 0 {
 			c.writeMs = now.wallMs - e.write.timestampMs
@@ -164,7 +164,7 @@ func (c *core) step(now instant, event any) actions {
 		}
 		e.write.finish(c, e.code)
 	case expireEvent:
-		c.expire()
+		c.expireOffsets()
 	case topicsDeletedEvent:
 		c.topicsDeleted(e)
 	case transactionEvent:
@@ -228,29 +228,29 @@ func (c *core) getOrCreate(groupID string) *group {
 	return g
 }
 
-// settle must be called at the end of every handler that has changed a group. If the group holds nothing and has no record
+// finishChange must be called at the end of every handler that has changed a group. If the group holds nothing and has no record
 // in the log, settle drops it. Otherwise it sets the timer for the group's next deadline.
-func (c *core) settle(g *group) {
-	if g.generation == 0 && g.newer() == nil && g.isVoid() {
+func (c *core) finishChange(g *group) {
+	if g.generation == 0 && g.modernState() == nil && g.isVoid() {
 		delete(c.groups, g.id)
 		return
 	}
-	c.arm(g)
+	c.scheduleTick(g)
 }
 
-// arm asks the shell for a tick at the next deadline of the group. If the deadline has only moved later, as after a
+// scheduleTick asks the shell for a tick at the next deadline of the group. If the deadline has only moved later, as after a
 // heartbeat, no new timer is needed: when the old timer fires, the core sets one for the new deadline.
-func (c *core) arm(g *group) { c.armAt(g, g.nextDeadline()) }
+func (c *core) scheduleTick(g *group) { c.armAt(g, g.nextDeadline()) }
 
 func (c *core) armAt(g *group, atMs int64) {
 	if atMs != 0 && (g.armedMs == 0 || atMs < g.armedMs) {
 		g.armedMs = atMs
-		c.out.wakes = append(c.out.wakes, wake{groupID: g.id, atMs: atMs})
+		c.out.wakes = append(c.out.wakes, timerRequest{groupID: g.id, atMs: atMs})
 	}
 }
 
-// tick handles all deadlines of a group that have passed.
-func (c *core) tick(e tickEvent) {
+// handleDeadlines handles all deadlines of a group that have passed.
+func (c *core) handleDeadlines(e tickEvent) {
 	if sg := c.shares[e.groupID]; sg != nil && sg.armedMs == e.atMs {
 		c.expireShares(sg)
 		return
@@ -282,13 +282,13 @@ func (c *core) tick(e tickEvent) {
 		c.joinDeadline(g)
 	}
 	c.tryCompleteJoin(g)
-	if n := g.newer(); n != nil {
+	if n := g.modernState(); n != nil {
 		if removed, records := n.removeLate(c, g); removed > 0 {
 			c.stats.SessionsExpired += int64(removed)
 			c.saveMembers(g, records, func(protocol.ErrorCode) {})
 		}
 	}
-	c.settle(g)
+	c.finishChange(g)
 }
 
 // unload answers all waiting members. The core is not used after that.

@@ -49,8 +49,8 @@ func (d *deletedTopics) has(id protocol.UUID) bool {
 	return gone
 }
 
-// refuse sets the given error code on the offsets that belong to deleted topics.
-func (d *deletedTopics) refuse(offsets []partitionOffset, code protocol.ErrorCode) {
+// markRefused sets the given error code on the offsets that belong to deleted topics.
+func (d *deletedTopics) markRefused(offsets []partitionOffset, code protocol.ErrorCode) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if len(d.ids) == 0 {

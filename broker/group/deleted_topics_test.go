@@ -247,7 +247,7 @@ func TestDeletedTopicsAreBounded(t *testing.T) {
 		t.Error(len(d.ids), len(d.order))
 	}
 	offsets := []partitionOffset{{topicID: id(10)}, {topicID: id(11)}, {topicID: id(deletedTopicsMax + 10)}, {}}
-	d.refuse(offsets, protocol.ErrUnknownTopicOrPartition)
+	d.markRefused(offsets, protocol.ErrUnknownTopicOrPartition)
 	for i, want := range []protocol.ErrorCode{0, 3, 3, 0} {
 		if offsets[i].code != want {
 			t.Errorf("offset %d: %v, want %v", i, offsets[i].code, want)

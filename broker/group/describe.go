@@ -18,7 +18,7 @@ const (
 // metadata is included only if the group is stable, and their assignments always.
 func (c *core) describe(groupID string, resp *kmsg.DescribeGroupsResponseGroup) (ok bool) {
 	g := c.groups[groupID]
-	if g == nil || g.newer() != nil {
+	if g == nil || g.modernState() != nil {
 		return false
 	}
 	resp.State = g.state.String()
@@ -64,7 +64,7 @@ func describedBytes(resp *kmsg.DescribeGroupsResponseGroup) int {
 func (c *core) list(dst []kmsg.ListGroupsResponseGroup, states, types []string) []kmsg.ListGroupsResponseGroup {
 	for _, g := range c.groups {
 		state, kind := g.state.String(), classicGroupType
-		if n := g.newer(); n != nil {
+		if n := g.modernState(); n != nil {
 			state, kind = n.stateName(), n.kind()
 		}
 		if !matchesFilter(states, state) || !matchesFilter(types, kind) {

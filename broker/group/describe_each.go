@@ -18,7 +18,7 @@ type describedGroup struct {
 func describeEach[G any](c *Coordinator, ids []string, groups GroupFilter, operations func(groupID string) int32,
 	begin func(id string) (*G, describedGroup), look func(core *core, id string, out *G) (rest func() int)) []G {
 	answers := make([]G, 0, len(ids))
-	var again named
+	var again seenNames
 	for _, id := range ids {
 		out, common := begin(id)
 		code := groups.check(id)

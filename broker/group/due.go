@@ -41,7 +41,7 @@ func (c *core) expireDue(event any) {
 		return // not a request about a group with members
 	}
 	if at := c.armedMs(groupID); c.isDue(at) {
-		c.tick(tickEvent{groupID: groupID, atMs: at})
+		c.handleDeadlines(tickEvent{groupID: groupID, atMs: at})
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *core) expireAllDue() {
 	}
 	slices.Sort(due) // a fixed order keeps runs reproducible
 	for _, id := range due {
-		c.tick(tickEvent{groupID: id, atMs: c.armedMs(id)})
+		c.handleDeadlines(tickEvent{groupID: id, atMs: c.armedMs(id)})
 	}
 }
 

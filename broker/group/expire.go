@@ -13,8 +13,8 @@ func sortPartitions(list []partitionKey) {
 	})
 }
 
-// expire removes offsets that are past their retention, and empty groups that have no offsets.
-func (c *core) expire() {
+// expireOffsets removes offsets that are past their retention, and empty groups that have no offsets.
+func (c *core) expireOffsets() {
 	c.removeOrphans()
 	for _, id := range sortedKeys(c.groups) {
 		g := c.groups[id]
@@ -22,7 +22,7 @@ func (c *core) expire() {
 		if len(expired) == 0 {
 			switch {
 			case !g.isVoid():
-			case g.generation > 0 || g.newer() != nil: // no members or offsets, but a record in the log
+			case g.generation > 0 || g.modernState() != nil: // no members or offsets, but a record in the log
 				c.removeOffsets(g, nil, func(*core, protocol.ErrorCode) {})
 			default:
 				delete(c.groups, id)
@@ -72,7 +72,7 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 		since := o.commitTimestampMs
 		if sinceEmpty {
 			since = g.stateTimestampMs
-			if g.newer() != nil {
+			if g.modernState() != nil {
 				since = max(since, o.commitTimestampMs)
 			}
 		}

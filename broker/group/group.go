@@ -66,7 +66,7 @@ type member struct {
 	isStatic           bool
 	isNew              bool // the member's first JoinGroup has not been answered yet
 	pendingSync        bool // its JoinGroup was answered, and it has not sent its SyncGroup yet
-	removed            bool // see group.unlink
+	removed            bool // see group.unlinkMember
 	clientID           string
 	clientHost         string
 	rebalanceTimeoutMs int32
@@ -119,24 +119,24 @@ func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 // pendingOffset is an offset of a transaction that is still open.
 type pendingOffset struct {
 	offsetAndMetadata
-	position int64  // the sequence number of the offset's record; see core.position
-	write    *write // the write that carries the offset; nil once it has been appended
-	ended    ending // how the transaction ended, if it did so while the append was in flight
+	position int64              // the sequence number of the offset's record; see core.position
+	write    *write             // the write that carries the offset; nil once it has been appended
+	ended    transactionOutcome // how the transaction ended, if it did so while the append was in flight
 }
 
-// ending is how a transaction ended.
-type ending int8
+// transactionOutcome is how a transaction ended.
+type transactionOutcome int8
 
 const (
-	notEnded ending = iota
+	notEnded transactionOutcome = iota
 	endedCommitted
 	endedAborted
 )
 
-// committed is a committed offset. The field position is the sequence number of its record (see core.position), and decides
+// committedOffset is a committed offset. The field position is the sequence number of its record (see core.position), and decides
 // which of two offsets is newer. That is needed because a transactional offset takes effect at the commit marker, but its
 // record comes earlier in the log.
-type committed struct {
+type committedOffset struct {
 	offsetAndMetadata
 	position int64
 }
@@ -175,7 +175,7 @@ type group struct {
 	consumer *consumerGroup
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
-	saved           // tracks which changes are in the log. Classic groups do not use the field saved.unsaved.
+	savedState      // tracks which changes are in the log. Classic groups do not use the field savedState.unsaved.
 	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
 	armedMs int64 // when the group's timer fires next, 0 if none is set. Invariant: not later than nextDeadline
@@ -183,7 +183,7 @@ type group struct {
 	subscribed      []string // topics of all members, as of this generation, sorted
 	subscribedKnown bool
 
-	offsets        map[partitionKey]committed
+	offsets        map[partitionKey]committedOffset
 	pendingCommits map[partitionKey]int // the number of offset commits that are being written, per partition
 	// The offsets of open transactions, by producer id. A partition can have several, oldest first, while their writes are
 	// in flight.
@@ -221,14 +221,14 @@ func (g *group) add(m *member) {
 func (g *group) remove(id string) {
 	delete(g.pending, id)
 	if m := g.byID[id]; m != nil {
-		g.unlink(m)
-		g.compact()
+		g.unlinkMember(m)
+		g.removeUnlinked()
 	}
 }
 
-// unlink removes a member from all fields of the group except g.members and g.leaderID. The method compact later updates
+// unlinkMember removes a member from all fields of the group except g.members and g.leaderID. The method compact later updates
 // these two for all unlinked members in one pass, because one pass for each member would take quadratic time.
-func (g *group) unlink(m *member) {
+func (g *group) unlinkMember(m *member) {
 	m.removed = true
 	delete(g.byID, m.id)
 	g.countProtocols(m, -1)
@@ -241,8 +241,8 @@ func (g *group) unlink(m *member) {
 	g.clearPendingSync(m)
 }
 
-// compact completes the removal of the unlinked members, and chooses a new leader if the old one is gone.
-func (g *group) compact() {
+// removeUnlinked completes the removal of the unlinked members, and chooses a new leader if the old one is gone.
+func (g *group) removeUnlinked() {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.removed })
 	if g.byID[g.leaderID] == nil {
 		g.leaderID = ""
@@ -255,8 +255,8 @@ func (g *group) compact() {
 	}
 }
 
-// rename gives a static member that has restarted its new id.
-func (g *group) rename(m *member, id string) {
+// replaceStaticMemberID gives a static member that has restarted its new id.
+func (g *group) replaceStaticMemberID(m *member, id string) {
 	delete(g.byID, m.id)
 	if g.leaderID == m.id {
 		g.leaderID = id
@@ -315,9 +315,9 @@ func (g *group) rebalanceTimeoutMs() int64 {
 	return int64(longest)
 }
 
-// supports reports whether a member with these protocols can join: at least one of them must be offered by all
+// supportsProtocols reports whether a member with these protocols can join: at least one of them must be offered by all
 // current members.
-func (g *group) supports(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
+func (g *group) supportsProtocols(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if g.state == stateEmpty {
 		return protocolType != "" && len(protocols) > 0
 	}
@@ -389,7 +389,7 @@ func (g *group) nextDeadline() int64 {
 	for _, at := range g.pending {
 		earliest(at)
 	}
-	if n := g.newer(); n != nil {
+	if n := g.modernState(); n != nil {
 		earliest(n.nextDeadline())
 	}
 	return next

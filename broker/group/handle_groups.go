@@ -200,7 +200,7 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 		image := h.Image()
 		for _, g := range req.Groups {
 			slices.SortStableFunc(g.Topics, func(x, y kmsg.OffsetFetchRequestGroupTopic) int {
-				return cmp.Compare(unknown(image, x.TopicID), unknown(image, y.TopicID))
+				return cmp.Compare(unknownTopicError(image, x.TopicID), unknownTopicError(image, y.TopicID))
 			})
 		}
 	}
@@ -208,7 +208,7 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 		func(resp *kmsg.OffsetFetchResponse) { r.Reply(resp) })
 }
 
-func unknown(image *metadata.Image, id protocol.UUID) int {
+func unknownTopicError(image *metadata.Image, id protocol.UUID) int {
 	if image.TopicByID(id) == nil {
 		return 1
 	}

@@ -94,7 +94,7 @@ func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGrou
 		faults = append(faults, "They cannot be created: the audit event cannot be written.")
 	}
 	if len(c.Topics) > 0 && len(faults) == 0 {
-		ctx, cancel := context.WithTimeout(request.OnBehalfOf(h.Done, r), createTimeout)
+		ctx, cancel := context.WithTimeout(request.OnBehalfOf(h.Ctx, r), createTimeout)
 		defer cancel()
 		results, err := h.Metadata.CreateTopics(ctx, c)
 		if err != nil {

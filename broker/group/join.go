@@ -54,8 +54,8 @@ func (r *joinResult) response(version int16) *kmsg.JoinGroupResponse {
 	return resp
 }
 
-// joined returns the successful JoinGroup result for a member of the current generation.
-func (g *group) joined(m *member) joinResult {
+// joinResult returns the successful JoinGroup result for a member of the current generation.
+func (g *group) joinResult(m *member) joinResult {
 	r := joinResult{
 		memberID: m.id, generation: g.generation, leaderID: g.leaderID,
 		protocolType: g.protocolType, protocol: g.protocol, hasProtocol: g.hasProtocol,
@@ -125,17 +125,17 @@ func (c *core) join(e joinEvent) {
 	case g.streams != nil && len(g.streams.members) > 0:
 		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 		return
-	case g.newer() != nil:
+	case g.modernState() != nil:
 		c.becomeClassic(g)
 	}
 	switch {
-	case !c.accepts(g, req.MemberID):
+	case !c.hasRoomFor(g, req.MemberID):
 		if m := g.member(req.MemberID); m != nil {
 			c.answerSync(m, syncResult{code: protocol.ErrUnknownMemberID})
 		}
 		g.remove(req.MemberID)
 		refuse("", protocol.ErrGroupMaxSizeReached)
-	case !g.supports(req.ProtocolType, req.Protocols):
+	case !g.supportsProtocols(req.ProtocolType, req.Protocols):
 		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 	case req.MemberID == "":
 		c.joinNew(g, e, refuse)
@@ -143,7 +143,7 @@ func (c *core) join(e joinEvent) {
 		c.joinKnown(g, e, refuse)
 	}
 	c.tryCompleteJoin(g)
-	c.settle(g)
+	c.finishChange(g)
 }
 
 // becomeClassic converts an empty consumer or streams group to a classic group. The group keeps its offsets.
@@ -168,9 +168,9 @@ func joinFits(e joinEvent) bool {
 	return fits
 }
 
-// accepts reports whether group.max.size allows the member to join. During PreparingRebalance, only the members that have
+// hasRoomFor reports whether group.max.size allows the member to join. During PreparingRebalance, only the members that have
 // already rejoined count towards the limit, so even a known member is refused if it rejoins after the group is full.
-func (c *core) accepts(g *group, memberID string) bool {
+func (c *core) hasRoomFor(g *group, memberID string) bool {
 	m := g.member(memberID)
 	switch g.state {
 	case statePreparingRebalance:
@@ -230,7 +230,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 		// A member that joins again with the same protocols has missed the answer, and gets it again. Only changed
 		// protocols begin another rebalance.
 		if m.matches(req.Protocols) {
-			r := g.joined(m)
+			r := g.joinResult(m)
 			c.reply(func() { e.done(r.response(req.Version)) })
 			return
 		}
@@ -238,7 +238,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 	case stateStable:
 		// A JoinGroup from the leader always starts a rebalance: that is how the leader requests a new assignment.
 		if m.id != g.leaderID && m.matches(req.Protocols) {
-			r := g.joined(m)
+			r := g.joinResult(m)
 			c.reply(func() { e.done(r.response(req.Version)) })
 			return
 		}
@@ -295,7 +295,7 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 	oldProtocols, oldRebalanceTimeoutMs, oldSessionTimeoutMs := m.protocols, m.rebalanceTimeoutMs, m.sessionTimeoutMs
 	c.answerJoin(g, m, joinFailed(oldID, protocol.ErrFencedInstanceID))
 	c.answerSync(m, syncResult{code: protocol.ErrFencedInstanceID})
-	g.rename(m, newID)
+	g.replaceStaticMemberID(m, newID)
 	c.setJoin(g, m, e)
 	c.extendSession(m)
 
@@ -319,7 +319,7 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 			if g.state == stateStable {
 				g.setProtocols(m, oldProtocols)
 				m.rebalanceTimeoutMs, m.sessionTimeoutMs = oldRebalanceTimeoutMs, oldSessionTimeoutMs
-				g.rename(m, oldID)
+				g.replaceStaticMemberID(m, oldID)
 				c.extendSession(m)
 			}
 			c.answerJoin(g, m, joinResult{
@@ -331,7 +331,7 @@ func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
 		if g.state != stateStable {
 			return // a rebalance has begun; the JoinGroup is answered when it completes
 		}
-		r := g.joined(m)
+		r := g.joinResult(m)
 		if version >= 9 {
 			// KIP-814: a leader is told that it is the leader, but that it must skip the assignment.
 			r.skipAssignment = m.id == g.leaderID

@@ -34,9 +34,9 @@ func (c *core) leave(e leaveEvent) {
 	}
 	c.reply(func() { e.done(resp) })
 	if g != nil {
-		g.compact()
+		g.removeUnlinked()
 		c.tryCompleteJoin(g)
-		c.settle(g)
+		c.finishChange(g)
 	}
 }
 

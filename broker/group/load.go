@@ -27,7 +27,7 @@ func (l *loader) load(batch []byte) error {
 		l.core.position++
 		switch {
 		case h.IsControl():
-			return l.marker(h, r)
+			return l.loadMarker(h, r)
 		case h.IsTransactional():
 			return l.record(r.Key, r.Value, h.ProducerID)
 		}
@@ -37,7 +37,7 @@ func (l *loader) load(batch []byte) error {
 	return nil
 }
 
-func (l *loader) marker(h *protocol.RecordBatch, r *protocol.Record) error {
+func (l *loader) loadMarker(h *protocol.RecordBatch, r *protocol.Record) error {
 	marker, err := protocol.ParseEndTxnMarker(r.Key, r.Value)
 	if err != nil {
 		return err
@@ -60,18 +60,18 @@ func (l *loader) record(keyBytes, value []byte, producerID int64) error {
 	case keyGroupMetadata:
 		return l.group(string(key.group), value)
 	case keyOffsetCommit0, keyOffsetCommit:
-		return l.offset(&key, value, producerID)
+		return l.loadOffset(&key, value, producerID)
 	case keyZooKeeperOffset:
 		return l.zooKeeperOffset(&key, value)
 	}
-	load := (*loader).share
+	load := (*loader).loadShareRecord
 	switch v := key.version; {
 	case v == keyConsumerTopics || v == keyConsumerRegexp:
 		return l.noteUnused(keyBytes, value == nil)
 	case v >= keyConsumerGroup && v <= keyConsumerCurrent:
-		load = (*loader).consumer
+		load = (*loader).loadConsumerRecord
 	case v >= keyStreamsGroup && v <= keyStreamsTopology && v != keyStreamsGroup+1:
-		load = (*loader).streams
+		load = (*loader).loadStreamsRecord
 	case v < keyShareMember || v > keyShareInitialized:
 		return nil // a record type that this broker does not support; ignore it
 	}
@@ -82,7 +82,7 @@ func (l *loader) record(keyBytes, value []byte, producerID int64) error {
 	return load(l, &r)
 }
 
-func (l *loader) offset(key *recordKey, value []byte, producerID int64) error {
+func (l *loader) loadOffset(key *recordKey, value []byte, producerID int64) error {
 	c := l.core
 	p := partitionKey{topic: intern(string(key.topic)), partition: key.partition}
 	if value == nil {
@@ -106,7 +106,7 @@ func (l *loader) offset(key *recordKey, value []byte, producerID int64) error {
 	if producerID >= 0 {
 		c.setPending(g, producerID, p, pendingOffset{offsetAndMetadata: o, position: c.position})
 	} else {
-		c.setOffset(g, p, committed{offsetAndMetadata: o, position: c.position})
+		c.setOffset(g, p, committedOffset{offsetAndMetadata: o, position: c.position})
 	}
 	return nil
 }
@@ -187,9 +187,9 @@ func (g *group) restore(rec *groupRecord) {
 	g.subscribed, g.subscribedKnown = g.subscribedTopics()
 }
 
-// finish activates the loaded groups: their members' sessions start, and groups that exceed the current size limit
+// activateGroups activates the loaded groups: their members' sessions start, and groups that exceed the current size limit
 // rebalance. The shell must carry out the returned actions.
-func (l *loader) finish(now instant) actions {
+func (l *loader) activateGroups(now eventTime) actions {
 	c := l.core
 	c.now, c.out = now, actions{}
 	for _, id := range sortedKeys(c.groups) {
@@ -200,14 +200,14 @@ func (l *loader) finish(now instant) actions {
 		if g.consumer != nil {
 			g.consumer.unused = sortedKeys(l.unused[id])
 		}
-		if n := g.newer(); n != nil {
+		if n := g.modernState(); n != nil {
 			n.goLive(c, g)
 		}
 		if len(g.members) > c.cfg.MaxSize || g.unassigned {
 			g.unassigned = false
 			c.prepareRebalance(g)
 		}
-		c.settle(g)
+		c.finishChange(g)
 	}
 	l.unused = nil
 	for _, id := range sortedKeys(c.shares) {

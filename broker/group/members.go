@@ -12,19 +12,19 @@ import (
 // its target through its own heartbeats, so a change never stops the whole group, as a classic rebalance does. The groups
 // differ in what is assigned: partitions, or tasks of a Streams application.
 
-// unit is a thing that can be assigned: a partition or a task.
-type unit[U any] interface {
+// assignable is a thing that can be assigned: a partition or a task.
+type assignable[U any] interface {
 	comparable
 	compare(U) int
 }
 
 // set is a set of units.
-type set[U unit[U]] map[U]struct{}
+type set[U assignable[U]] map[U]struct{}
 
 func (s set[U]) sorted() []U { return slices.SortedFunc(maps.Keys(s), U.compare) }
 
 // assignment is a set of units that a member owns or should own. For consumers it is a set of partitions.
-type assignment[U unit[U], S any] interface {
+type assignment[U assignable[U], S any] interface {
 	known() bool // false for the zero value, which means "not reported" or "not computed yet"
 	isEmpty() bool
 	equal(S) bool
@@ -85,8 +85,8 @@ type newerGroup interface {
 	allRecords(g *group) []record
 }
 
-// newer returns the group's consumer or streams state, or nil if it is a classic group.
-func (g *group) newer() newerGroup {
+// modernState returns the group's consumer or streams state, or nil if it is a classic group.
+func (g *group) modernState() newerGroup {
 	switch {
 	case g.consumer != nil:
 		return g.consumer
@@ -113,8 +113,8 @@ const (
 	epochStaticLeave int32 = -2 // a static member leaves temporarily
 )
 
-// assignee is the state that members of consumer, share and streams groups have in common.
-type assignee[U unit[U], S assignment[U, S]] struct {
+// memberBase is the state that members of consumer, share and streams groups have in common.
+type memberBase[U assignable[U], S assignment[U, S]] struct {
 	id, instanceID       string
 	isStatic             bool
 	rack                 string
@@ -137,9 +137,9 @@ type assignee[U unit[U], S assignment[U, S]] struct {
 	reconcileDeadlineMs int64
 }
 
-func (a *assignee[U, S]) common() *assignee[U, S] { return a }
+func (a *memberBase[U, S]) common() *memberBase[U, S] { return a }
 
-func (a *assignee[U, S]) deadline() int64 {
+func (a *memberBase[U, S]) deadline() int64 {
 	if a.reconcileDeadlineMs != 0 {
 		return min(a.deadlineMs, a.reconcileDeadlineMs)
 	}
@@ -149,7 +149,7 @@ func (a *assignee[U, S]) deadline() int64 {
 // checkEpoch refuses a member whose epoch is not the one that the coordinator knows. There is one exception: a member
 // that has missed the last answer may repeat its request with its previous epoch, if it reports only units that
 // are assigned to it.
-func (a *assignee[U, S]) checkEpoch(kind string, epoch int32, owned S) error {
+func (a *memberBase[U, S]) checkEpoch(kind string, epoch int32, owned S) error {
 	switch {
 	case epoch == a.epoch:
 		return nil
@@ -173,7 +173,7 @@ func wrongEpoch(kind string, epoch, known int32) error {
 // limitRevocation sets the deadline by which a member must have given up the units that it is revoking: one rebalance
 // timeout from now. A running deadline is restarted only if the argument moved is true, which means that the member has just
 // been told to give up units.
-func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
+func (a *memberBase[U, S]) limitRevocation(nowMs int64, moved bool) {
 	switch {
 	case a.classic != nil: // the handlers of the classic requests set this member's deadline
 	case a.state != memberMustRevoke:
@@ -186,7 +186,7 @@ func (a *assignee[U, S]) limitRevocation(nowMs int64, moved bool) {
 // hadAll reports whether the member has owned the units of all these offsets continuously since the given epoch or an
 // earlier one. Such a commit is accepted although its epoch is old (KIP-1251): the member may not have received its newest
 // epoch yet, and no other member has read the partitions since.
-func (a *assignee[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitionOffset) U, epoch int32) bool {
+func (a *memberBase[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitionOffset) U, epoch int32) bool {
 	for i := range offsets {
 		since, ok := a.since[unitOf(&offsets[i])]
 		if offsets[i].code == protocol.None && (!ok || epoch < since) {
@@ -196,10 +196,10 @@ func (a *assignee[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitio
 	return true
 }
 
-// roster holds the members of a group and their assignments.
-type roster[U unit[U], S assignment[U, S], M interface {
+// memberTable holds the members of a group and their assignments.
+type memberTable[U assignable[U], S assignment[U, S], M interface {
 	comparable
-	common() *assignee[U, S]
+	common() *memberBase[U, S]
 }] struct {
 	epoch   int32 // the group epoch; it is raised whenever the targets change, so it is also the epoch of the targets
 	members map[string]M
@@ -214,13 +214,13 @@ type roster[U unit[U], S assignment[U, S], M interface {
 	loadedTargetEpoch int32
 }
 
-func (r *roster[U, S, M]) init() {
+func (r *memberTable[U, S, M]) init() {
 	r.epoch, r.members, r.static, r.owners = 1, map[string]M{}, map[string]M{}, map[U]M{}
 }
 
-func (r *roster[U, S, M]) size() int { return len(r.members) }
+func (r *memberTable[U, S, M]) size() int { return len(r.members) }
 
-func (r *roster[U, S, M]) add(m M) {
+func (r *memberTable[U, S, M]) add(m M) {
 	a := m.common()
 	r.members[a.id] = m
 	if a.isStatic {
@@ -229,7 +229,7 @@ func (r *roster[U, S, M]) add(m M) {
 }
 
 // remove takes a member out of the group.
-func (r *roster[U, S, M]) remove(m M) {
+func (r *memberTable[U, S, M]) remove(m M) {
 	a := m.common()
 	delete(r.members, a.id)
 	if a.isStatic && r.static[a.instanceID] == m {
@@ -239,7 +239,7 @@ func (r *roster[U, S, M]) remove(m M) {
 	r.release(m, a.revoking)
 }
 
-func (r *roster[U, S, M]) release(m M, units S) {
+func (r *memberTable[U, S, M]) release(m M, units S) {
 	for u := range units.exclusive() {
 		if r.owners[u] == m {
 			delete(r.owners, u)
@@ -248,7 +248,7 @@ func (r *roster[U, S, M]) release(m M, units S) {
 }
 
 // restore rebuilds the indexes of members and owners after a load.
-func (r *roster[U, S, M]) restore() {
+func (r *memberTable[U, S, M]) restore() {
 	r.staleTargets = r.loadedTargetEpoch != 0 && r.loadedTargetEpoch < r.epoch
 	for _, id := range sortedKeys(r.members) {
 		m := r.members[id]
@@ -266,7 +266,7 @@ func (r *roster[U, S, M]) restore() {
 }
 
 // find returns the existing member that has sent a heartbeat. It is not used for heartbeats that join.
-func (r *roster[U, S, M]) find(groupID, memberID string, instanceID *string) (m M, err error) {
+func (r *memberTable[U, S, M]) find(groupID, memberID string, instanceID *string) (m M, err error) {
 	m, ok := r.members[memberID]
 	if instanceID != nil {
 		if owner, taken := r.static[*instanceID]; taken && owner.common().id != memberID {
@@ -290,7 +290,7 @@ func (r *roster[U, S, M]) find(groupID, memberID string, instanceID *string) (m 
 // target: it stays in its epoch, in memberMustRevoke, until it reports that it owns none of them. Only then does it enter
 // the epoch of the group and get the units of its target that have no other owner. If some units still have another owner,
 // the member enters memberWaits and gets them with a later heartbeat.
-func (r *roster[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) bool {
+func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) bool {
 	a := m.common()
 	var none S
 	if a.state == memberMustRevoke {
@@ -340,7 +340,7 @@ func (r *roster[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) bool {
 // takeBack releases the units that a member was given in an epoch that it has never seen, because the response was lost or
 // the member has restarted. The parameter heard is the epoch that the member sent. The member does not know that it owns
 // these units, so it would never report that it has given them up, and no other member could get them.
-func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
+func (r *memberTable[U, S, M]) takeBack(m M, heard int32, owned S) {
 	a := m.common()
 	if heard == a.epoch {
 		return
@@ -359,15 +359,15 @@ func (r *roster[U, S, M]) takeBack(m M, heard int32, owned S) {
 
 // leaveForNow records that a static member has left and will be back. The member stays in the group and keeps its
 // assignment, but the units that it was revoking are released.
-func (r *roster[U, S, M]) leaveForNow(m M) {
+func (r *memberTable[U, S, M]) leaveForNow(m M) {
 	a := m.common()
 	r.release(m, a.revoking)
 	var none S
 	a.epoch, a.state, a.revoking, a.reconcileDeadlineMs = epochStaticLeave, memberStable, none, 0
 }
 
-// retarget calls the function assign, which computes new targets, and returns the members whose targets have changed.
-func (r *roster[U, S, M]) retarget(assign func()) (changed []M) {
+// updateTargets calls the function assign, which computes new targets, and returns the members whose targets have changed.
+func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
 	before := make(map[string]S, len(r.members))
 	for id, m := range r.members {
 		before[id] = m.common().target
@@ -382,8 +382,8 @@ func (r *roster[U, S, M]) retarget(assign func()) (changed []M) {
 	return changed
 }
 
-// late returns the members whose session is over, and those that did not give up units in time.
-func (r *roster[U, S, M]) late(nowMs int64) (list []M) {
+// overdueMembers returns the members whose session is over, and those that did not give up units in time.
+func (r *memberTable[U, S, M]) overdueMembers(nowMs int64) (list []M) {
 	for _, id := range sortedKeys(r.members) {
 		if m := r.members[id]; m.common().deadline() <= nowMs {
 			list = append(list, m)
@@ -393,7 +393,7 @@ func (r *roster[U, S, M]) late(nowMs int64) (list []M) {
 }
 
 // nextDeadline returns the earliest deadline of a member, 0 without members.
-func (r *roster[U, S, M]) nextDeadline() (next int64) {
+func (r *memberTable[U, S, M]) nextDeadline() (next int64) {
 	for _, m := range r.members {
 		if at := m.common().deadline(); next == 0 || at < next {
 			next = at
@@ -403,7 +403,7 @@ func (r *roster[U, S, M]) nextDeadline() (next int64) {
 }
 
 // isSettled reports whether all members have reached their targets.
-func (r *roster[U, S, M]) isSettled() bool {
+func (r *memberTable[U, S, M]) isSettled() bool {
 	for _, m := range r.members {
 		if a := m.common(); a.state != memberStable || a.epoch != r.epoch {
 			return false
@@ -413,7 +413,7 @@ func (r *roster[U, S, M]) isSettled() bool {
 }
 
 // checkMember checks that a request about offsets comes from a member, in its current epoch.
-func (r *roster[U, S, M]) checkMember(memberID string, epoch int32) protocol.ErrorCode {
+func (r *memberTable[U, S, M]) checkMember(memberID string, epoch int32) protocol.ErrorCode {
 	m, ok := r.members[memberID]
 	switch {
 	case !ok:
@@ -429,7 +429,7 @@ func (r *roster[U, S, M]) checkMember(memberID string, epoch int32) protocol.Err
 // checkCommit checks that a commit comes from a member with a valid epoch. An older epoch is valid if the member has owned
 // the units of the offsets since then; unitOf maps an offset to its unit. Members that use a newer protocol must send
 // OffsetCommit v9 or later, because older versions do not carry member epochs.
-func (r *roster[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitionOffset) U) protocol.ErrorCode {
+func (r *memberTable[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitionOffset) U) protocol.ErrorCode {
 	if e.transactional && e.generation < 0 && e.memberID == "" {
 		return protocol.None // TxnOffsetCommit before v3 has no member id and no generation
 	}

@@ -46,8 +46,8 @@ func (s *Stats) add(o *Stats) {
 	s.PendingMembersExpired += o.PendingMembersExpired
 }
 
-// gauges adds the core's current numbers of groups, members and offsets to s.
-func (c *core) gauges(s *Stats) {
+// addGauges adds the core's current numbers of groups, members and offsets to s.
+func (c *core) addGauges(s *Stats) {
 	s.Groups += len(c.groups) + len(c.shares)
 	for _, sg := range c.shares {
 		if s.Members += len(sg.members); len(sg.members) > 0 {
@@ -68,7 +68,7 @@ func (c *core) gauges(s *Stats) {
 			s.GroupsStable++
 		}
 		s.Members += len(g.members)
-		if n := g.newer(); n != nil {
+		if n := g.modernState(); n != nil {
 			s.Members += n.size()
 		}
 		s.Offsets += len(g.offsets)
@@ -92,7 +92,7 @@ type CommittedOffset struct {
 func (c *Coordinator) CommittedOffsets() []CommittedOffset {
 	var all []CommittedOffset
 	for _, p := range c.Partitions() {
-		p.Look(func(s *shard) {
+		p.Inspect(func(s *shard) {
 			more := 0
 			for _, g := range s.core.groups {
 				more += len(g.offsets)

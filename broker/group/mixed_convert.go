@@ -18,8 +18,8 @@ const (
 	MigrateNever     MigrationPolicy = "disabled"
 )
 
-func (p MigrationPolicy) upgrades() bool   { return p == MigrateBothWays || p == MigrateUpgrade }
-func (p MigrationPolicy) downgrades() bool { return p == MigrateBothWays || p == MigrateDowngrade }
+func (p MigrationPolicy) allowsUpgrade() bool   { return p == MigrateBothWays || p == MigrateUpgrade }
+func (p MigrationPolicy) allowsDowngrade() bool { return p == MigrateBothWays || p == MigrateDowngrade }
 
 // classicSide is the additional state of a consumer group member that speaks the classic protocol.
 type classicSide struct {
@@ -44,7 +44,7 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 		switch {
 		case g.protocolType != consumerProtocolType:
 			return refuse("its members are not consumers")
-		case !c.cfg.ConsumerMigration.upgrades():
+		case !c.cfg.ConsumerMigration.allowsUpgrade():
 			return refuse("group.consumer.migration.policy does not allow upgrading a classic group that has members")
 		case len(g.members) >= c.cfg.ConsumerMaxSize:
 			return refuse("it has too many members to become one")
@@ -147,7 +147,7 @@ func (c *core) classicAssignment(m *consumerMember) []byte {
 // shouldBecomeClassic reports whether only classic members are left in a consumer group, and the migration policy and
 // group.max.size allow converting it to a classic group.
 func (c *core) shouldBecomeClassic(cg *consumerGroup) bool {
-	if len(cg.members) == 0 || !c.cfg.ConsumerMigration.downgrades() || len(cg.members) > c.cfg.MaxSize {
+	if len(cg.members) == 0 || !c.cfg.ConsumerMigration.allowsDowngrade() || len(cg.members) > c.cfg.MaxSize {
 		return false
 	}
 	for _, m := range cg.members {

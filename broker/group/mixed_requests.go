@@ -90,7 +90,7 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	m.clientID, m.clientHost, m.rebalanceTimeoutMs = intern(e.rc.ClientID), intern(e.rc.ClientHost), rebalanceTimeout(req)
 	m.classic = &classicSide{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
 	owned := c.withIDs(s.owned)
-	records = append(records, c.advance(g, m, e.topics, owned, changed, true)...)
+	records = append(records, c.reconcileMember(g, m, e.topics, owned, changed, true)...)
 	if m.state == memberMustRevoke && cg.reconcile(m, owned, nil) { // the member revoked everything before it joined
 		records = append(records, g.currentRecord(m))
 	}

@@ -332,7 +332,7 @@ func TestMixedGroupSimulation(t *testing.T) {
 func TestClassicMemberIDsFitIntoKeys(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	m := &client{id: "m", names: []string{"a"}}
-	s.settle(m)
+	s.finishChange(m)
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.MemberID, req.ProtocolType = 9, "g", "m"+strings.Repeat("x", 1<<16), consumerProtocolType
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 10_000, 60_000
@@ -358,7 +358,7 @@ func (s someTopics) Names() []string { return s.visible }
 func TestClassicMemberBringsNoHiddenTopics(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a1": 2})
 	m := &client{id: "m", pattern: ptr("a.*")}
-	s.settle(m)
+	s.finishChange(m)
 	s.topics = fixedTopics{2, map[string]int32{"a1": 2, "a2": 2, "a-hidden": 2}}
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.ProtocolType, req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 3, "g", consumerProtocolType, 45_000, 60_000
@@ -378,7 +378,7 @@ func TestClassicMemberBringsNoHiddenTopics(t *testing.T) {
 func TestClassicMemberTakesOverNoPattern(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2, "b": 2})
 	other := &client{id: "other", names: []string{"a"}}
-	s.settle(&client{id: "m", instanceID: ptr("i"), names: []string{"a"}, pattern: ptr("b")}, other)
+	s.finishChange(&client{id: "m", instanceID: ptr("i"), names: []string{"a"}, pattern: ptr("b")}, other)
 	old := &classicClient{instanceID: ptr("i"), names: []string{"a"}, joins: true}
 	if have := s.rounds(10, []*classicClient{old}, []*client{other}); have != 2 {
 		t.Errorf("the clients have %d partitions, want 2", have)

@@ -50,7 +50,7 @@ func (c *core) commit(e commitEvent) {
 		refuse(protocol.ErrInvalidGroupID)
 		return
 	}
-	c.deleted.refuse(e.offsets, e.unknownTopicCode())
+	c.deleted.markRefused(e.offsets, e.unknownTopicCode())
 	if c.shares[e.groupID] != nil {
 		refuse(protocol.ErrGroupIDNotFound)
 		return
@@ -64,7 +64,7 @@ func (c *core) commit(e commitEvent) {
 		// Create a group that only stores offsets, for a consumer that assigns its own partitions.
 		g = c.getOrCreate(e.groupID)
 	}
-	defer c.settle(g)
+	defer c.finishChange(g)
 	m, code := g.mayCommit(&e)
 	if code == protocol.None && !e.transactional && m != nil {
 		switch g.state {
@@ -113,7 +113,7 @@ func unknownGroupCommitCode(e *commitEvent) protocol.ErrorCode {
 // mayCommit checks that the commit comes from a member in its current generation. A commit without a member id and
 // generation is allowed if the group has no members: it comes from a consumer that assigns partitions to itself.
 func (g *group) mayCommit(e *commitEvent) (*member, protocol.ErrorCode) {
-	switch n := g.newer(); {
+	switch n := g.modernState(); {
 	case n != nil && n.size() > 0:
 		return nil, n.mayCommit(e)
 	case e.generation < 0 && g.state == stateEmpty:
@@ -220,7 +220,7 @@ func (c *core) commitNow(g *group, w *write, e *commitEvent) {
 				delete(g.pendingCommits, o.partition)
 			}
 			if standsInLog(code) {
-				c.setOffset(g, o.partition, committed{offsetAndMetadata: o.offset, position: w.position})
+				c.setOffset(g, o.partition, committedOffset{offsetAndMetadata: o.offset, position: w.position})
 				c.stats.OffsetCommits++
 			}
 			o.code = commitWriteCode(code)
@@ -229,7 +229,7 @@ func (c *core) commitNow(g *group, w *write, e *commitEvent) {
 			g.pendingCommits = nil
 		}
 		c.reply(done)
-		c.settle(g)
+		c.finishChange(g)
 	}
 	c.write(w)
 }
@@ -251,7 +251,7 @@ func (c *core) commitPending(g *group, w *write, e *commitEvent) {
 			o.code = commitWriteCode(code)
 		}
 		c.reply(done)
-		c.settle(g)
+		c.finishChange(g)
 	}
 	c.write(w)
 	for i := range offsets {
@@ -267,7 +267,7 @@ func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 		c.reply(e.done)
 		return
 	}
-	c.deleted.refuse(e.offsets, protocol.ErrUnknownTopicOrPartition)
+	c.deleted.markRefused(e.offsets, protocol.ErrUnknownTopicOrPartition)
 	c.checkMetadata(e.offsets)
 	w := c.offsetWrite(e.groupID, keyZooKeeperOffset, e.offsets)
 	if len(w.records) == 0 {
@@ -290,9 +290,9 @@ func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 	c.write(w)
 }
 
-func (c *core) setOffset(g *group, p partitionKey, o committed) {
+func (c *core) setOffset(g *group, p partitionKey, o committedOffset) {
 	if g.offsets == nil {
-		g.offsets = make(map[partitionKey]committed)
+		g.offsets = make(map[partitionKey]committedOffset)
 	}
 	old, exists := g.offsets[p]
 	if exists && old.position > o.position {

@@ -42,7 +42,7 @@ func (c *core) deleteOffsets(e deleteOffsetsEvent) {
 			o.code = protocol.ErrGroupSubscribedToTopic
 			continue
 		}
-		if g.holds(o.partition) {
+		if g.hasOffset(o.partition) {
 			remove = append(remove, o.partition)
 		}
 	}
@@ -59,15 +59,15 @@ func (c *core) deleteOffsets(e deleteOffsetsEvent) {
 	})
 }
 
-// holds reports whether the group has a committed or pending offset for the partition. Deleting it then needs a tombstone.
-func (g *group) holds(p partitionKey) bool {
+// hasOffset reports whether the group has a committed or pending offset for the partition. Deleting it then needs a tombstone.
+func (g *group) hasOffset(p partitionKey) bool {
 	_, ok := g.offsets[p]
 	return ok || g.hasPending(p)
 }
 
-// held yields every partition that has a committed or pending offset. The order is unspecified, and a partition may be
+// offsetPartitions yields every partition that has a committed or pending offset. The order is unspecified, and a partition may be
 // yielded more than once.
-func (g *group) held() iter.Seq[partitionKey] {
+func (g *group) offsetPartitions() iter.Seq[partitionKey] {
 	return func(yield func(partitionKey) bool) {
 		for p := range g.offsets {
 			if !yield(p) {
@@ -93,7 +93,7 @@ func (g *group) held() iter.Seq[partitionKey] {
 // are none.
 func (g *group) heldPartitions(wanted func(partitionKey) bool) []partitionKey {
 	var list []partitionKey
-	for p := range g.held() {
+	for p := range g.offsetPartitions() {
 		if wanted(p) {
 			list = append(list, p)
 		}
@@ -111,15 +111,15 @@ func (c *core) removeOffsets(g *group, partitions []partitionKey, finish func(*c
 	for _, p := range partitions {
 		w.records = append(w.records, record{key: appendOffsetKey(nil, keyOffsetCommit, g.id, p)})
 	}
-	vanishes := c.vanishes(g, partitions)
+	vanishes := c.wouldBeEmpty(g, partitions)
 	if vanishes {
 		w.records = append(w.records, g.tombstones()...)
 	}
-	c.removal(g, w, partitions, vanishes, finish)
+	c.writeTombstones(g, w, partitions, vanishes, finish)
 }
 
-// vanishes reports whether removing these offsets would leave the group without any members or offsets.
-func (c *core) vanishes(g *group, partitions []partitionKey) bool {
+// wouldBeEmpty reports whether removing these offsets would leave the group without any members or offsets.
+func (c *core) wouldBeEmpty(g *group, partitions []partitionKey) bool {
 	if g.state != stateEmpty || len(g.pending) > 0 {
 		return false
 	}
@@ -127,7 +127,7 @@ func (c *core) vanishes(g *group, partitions []partitionKey) bool {
 	for _, p := range partitions {
 		gone[p] = struct{}{}
 	}
-	for p := range g.held() {
+	for p := range g.offsetPartitions() {
 		if _, ok := gone[p]; !ok {
 			return false
 		}
@@ -158,11 +158,11 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 	}
 	w.records = append(w.records, g.tombstones()...)
 	if len(w.records) == 0 {
-		c.settle(g)
+		c.finishChange(g)
 		c.reply(func() { e.done(protocol.None) })
 		return
 	}
-	c.removal(g, w, partitions, true, func(c *core, code protocol.ErrorCode) {
+	c.writeTombstones(g, w, partitions, true, func(c *core, code protocol.ErrorCode) {
 		if code == protocol.None {
 			c.stats.GroupDeletions++
 		}
@@ -170,10 +170,10 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 	})
 }
 
-// removal queues a write of tombstones. When the write completes, it drops the offsets whose records precede the tombstones
+// writeTombstones queues a write of tombstones. When the write completes, it drops the offsets whose records precede the tombstones
 // in the log; offsets that were committed later stay. The parameter whole is true if the tombstones include the group's own
 // records.
-func (c *core) removal(g *group, w *write, partitions []partitionKey, whole bool, finish func(*core, protocol.ErrorCode)) {
+func (c *core) writeTombstones(g *group, w *write, partitions []partitionKey, whole bool, finish func(*core, protocol.ErrorCode)) {
 	if whole {
 		w.records = append(w.records, g.unwritten...)
 	}
@@ -191,7 +191,7 @@ func (c *core) removal(g *group, w *write, partitions []partitionKey, whole bool
 		}
 		finish(c, code)
 		if c.groups[g.id] == g {
-			c.settle(g)
+			c.finishChange(g)
 		}
 	}
 	c.writeParts(w)

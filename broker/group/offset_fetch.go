@@ -2,31 +2,31 @@ package group
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// fetched is the answer for one partition of an OffsetFetch.
-type fetched struct {
+// fetchedOffset is the answer for one partition of an OffsetFetch.
+type fetchedOffset struct {
 	offset      int64
 	leaderEpoch int32
 	metadata    string
 	code        protocol.ErrorCode
 }
 
-var notCommitted = fetched{offset: -1, leaderEpoch: -1}
+var notCommitted = fetchedOffset{offset: -1, leaderEpoch: -1}
 
 // fetch returns the committed offset of a partition, or -1 if there is none. It also returns -1 if the group does not
 // exist, or if the offset belongs to an earlier topic with the same name. topicID is the id of the current topic,
 // zero if it is not known.
-func (g *group) fetch(p partitionKey, topicID protocol.UUID, requireStable bool) fetched {
+func (g *group) fetch(p partitionKey, topicID protocol.UUID, requireStable bool) fetchedOffset {
 	if g == nil {
 		return notCommitted
 	}
 	if requireStable && g.hasPending(p) {
-		return fetched{offset: -1, leaderEpoch: -1, code: protocol.ErrUnstableOffsetCommit}
+		return fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrUnstableOffsetCommit}
 	}
 	o, ok := g.offsets[p]
 	if !ok || !o.isOf(topicID) {
 		return notCommitted
 	}
-	return fetched{offset: o.offset, leaderEpoch: o.leaderEpoch, metadata: o.metadata}
+	return fetchedOffset{offset: o.offset, leaderEpoch: o.leaderEpoch, metadata: o.metadata}
 }
 
 // committedPartitions lists the partitions with a committed offset, sorted.
@@ -46,10 +46,10 @@ func (g *group) committedPartitions() []partitionKey {
 
 // fetchZooKeeper returns an offset that was committed with OffsetCommit v0. If there is none, the answer is
 // UNKNOWN_TOPIC_OR_PARTITION, as Apache Kafka's is for a missing ZooKeeper node.
-func (c *core) fetchZooKeeper(groupID string, p partitionKey, topicID protocol.UUID) fetched {
+func (c *core) fetchZooKeeper(groupID string, p partitionKey, topicID protocol.UUID) fetchedOffset {
 	o, ok := c.zooKeeper[groupID][p]
 	if !ok || !o.isOf(topicID) {
-		return fetched{offset: -1, leaderEpoch: -1, code: protocol.ErrUnknownTopicOrPartition}
+		return fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrUnknownTopicOrPartition}
 	}
-	return fetched{offset: o.offset, leaderEpoch: -1, metadata: o.metadata}
+	return fetchedOffset{offset: o.offset, leaderEpoch: -1, metadata: o.metadata}
 }

@@ -241,12 +241,12 @@ func (o *owners) run() {
 		o.tick()
 		o.check()
 	}
-	o.settle()
+	o.finishChange()
 }
 
-// settle runs all clients without further changes. In the end every partition of a subscribed topic must have an
+// finishChange runs all clients without further changes. In the end every partition of a subscribed topic must have an
 // owner.
-func (o *owners) settle() {
+func (o *owners) finishChange() {
 	o.join()
 	o.clients[len(o.clients)-1].instance = nil // without an instance id it cannot be refused with UNRELEASED_INSTANCE_ID
 	for range 300 {
@@ -275,7 +275,7 @@ func (o *owners) owned() (have, wanted int) {
 	}
 	topics := map[string]bool{}
 	for _, m := range o.core.groups["g"].consumer.members {
-		for _, name := range m.subscribed() {
+		for _, name := range m.subscribedTopics() {
 			if !topics[name] {
 				topics[name] = true
 				wanted += int(o.consumers.topics.counts[name])
@@ -290,7 +290,7 @@ func TestUnheardPartitionsGoToOthers(t *testing.T) {
 	for _, anew := range []bool{false, true} {
 		s := newConsumers(t, map[string]int32{"a": 2, "b": 2})
 		m, other := &client{id: "m", names: []string{"b"}}, &client{id: "other", names: []string{"a"}}
-		s.settle(m, other)
+		s.finishChange(m, other)
 		beat := func(epoch int32, names []string, owned ...topicPartition) *kmsg.ConsumerGroupHeartbeatResponse {
 			req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 			req.Version, req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 1, "g", "m", epoch, 60_000, names

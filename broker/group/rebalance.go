@@ -75,10 +75,10 @@ func (c *core) completeJoin(g *group) {
 	g.joinDeadlineMs, g.initialJoin = 0, false
 	for _, m := range g.members {
 		if m.join == nil && !m.isStatic {
-			g.unlink(m)
+			g.unlinkMember(m)
 		}
 	}
-	g.compact()
+	g.removeUnlinked()
 	if len(g.members) > 0 && !g.electJoinedLeader() {
 		// Only static members that have not rejoined are left. Wait again; their sessions will expire eventually.
 		g.joinDeadlineMs = c.now.monotonicMs + max(g.rebalanceTimeoutMs(), 1)
@@ -99,7 +99,7 @@ func (c *core) completeJoin(g *group) {
 	g.subscribed, g.subscribedKnown = g.subscribedTopics()
 	c.setState(g, stateCompletingRebalance)
 	for _, m := range g.members {
-		c.answerJoin(g, m, g.joined(m))
+		c.answerJoin(g, m, g.joinResult(m))
 		c.extendSession(m)
 		m.isNew, m.formerEpoch = false, 0
 		g.setPendingSync(m)
@@ -133,10 +133,10 @@ func (c *core) expireSync(g *group) {
 			// A static member may have rejoined, and its JoinGroup may still be waiting for the group record to be written.
 			c.answerJoin(g, m, joinFailed("", protocol.ErrUnknownMemberID))
 			c.answerSync(m, syncResult{code: protocol.ErrUnknownMemberID})
-			g.unlink(m)
+			g.unlinkMember(m)
 		}
 	}
-	g.compact()
+	g.removeUnlinked()
 	c.prepareRebalance(g)
 }
 
@@ -146,7 +146,7 @@ func (c *core) removeMembers(g *group, members []*member, code protocol.ErrorCod
 	for _, m := range members {
 		c.removeMember(g, m, code)
 	}
-	g.compact()
+	g.removeUnlinked()
 }
 
 // removeMember removes one member, as a step of removing several. The caller must call g.compact after the last one. Until
@@ -154,10 +154,10 @@ func (c *core) removeMembers(g *group, members []*member, code protocol.ErrorCod
 func (c *core) removeMember(g *group, m *member, code protocol.ErrorCode) {
 	c.answerJoin(g, m, joinFailed("", code))
 	c.answerSync(m, syncResult{code: code})
-	g.unlink(m)
+	g.unlinkMember(m)
 	switch g.state {
 	case stateStable, stateCompletingRebalance:
-		g.compact()
+		g.removeUnlinked()
 		c.prepareRebalance(g)
 	}
 }
@@ -181,7 +181,7 @@ func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func
 			}
 			finish(c, coordinator.WriteCode(code))
 			c.tryCompleteJoin(g)
-			c.settle(g)
+			c.finishChange(g)
 		},
 	})
 }

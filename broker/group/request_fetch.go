@@ -15,7 +15,7 @@ import (
 func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = req.Version
-	var again named
+	var again seenNames
 	if req.Version >= 8 {
 		resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(req.Groups))
 		for i := range req.Groups {
@@ -28,7 +28,7 @@ func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchReques
 }
 
 // fetchOne serves the versions that request a single group, by converting to and from the multi-group format.
-func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *named, resp *kmsg.OffsetFetchResponse) {
+func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *seenNames, resp *kmsg.OffsetFetchResponse) {
 	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
 		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
@@ -42,7 +42,7 @@ func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter,
 		for i := range asked.Topics {
 			t := kmsg.OffsetFetchResponseGroupTopic{Topic: asked.Topics[i].Topic}
 			for _, p := range asked.Topics[i].Partitions {
-				t.Partitions = append(t.Partitions, fetchedPartition(p, fetched{offset: -1, leaderEpoch: -1, code: protocol.ErrorCode(out.ErrorCode)}))
+				t.Partitions = append(t.Partitions, fetchedPartition(p, fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrorCode(out.ErrorCode)}))
 			}
 			out.Topics = append(out.Topics, t)
 		}
@@ -63,13 +63,13 @@ func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter,
 }
 
 func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, groups GroupFilter,
-	topics TopicLookup, again *named, out *kmsg.OffsetFetchResponseGroup) {
+	topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) {
 	out.Group = asked.Group
 	code := groups.check(asked.Group)
 	if code == protocol.None && asked.MemberID != nil {
 		if readCode := c.read(asked.Group, func(core *core) {
-			if g := core.groups[asked.Group]; g != nil && g.newer() != nil {
-				code = g.newer().checkMember(*asked.MemberID, asked.MemberEpoch)
+			if g := core.groups[asked.Group]; g != nil && g.modernState() != nil {
+				code = g.modernState().checkMember(*asked.MemberID, asked.MemberEpoch)
 			}
 		}); readCode != protocol.None {
 			code = readCode
@@ -90,7 +90,7 @@ func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 	}
 }
 
-func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *named, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	found := make([]Topic, len(asked.Topics)) // filled without the lock, because the lookup function is the caller's code
 	for i := range asked.Topics {
 		found[i] = lookUp(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
@@ -107,11 +107,11 @@ func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 				name = t.Name
 			}
 			for j, partition := range a.Partitions {
-				var f fetched
+				var f fetchedOffset
 				p := partitionKey{topic: name, partition: partition}
 				switch {
 				case t.Err != protocol.None && (t.Err != protocol.ErrUnknownTopicOrPartition || req.Version == 0):
-					f = fetched{offset: -1, leaderEpoch: -1, code: t.Err}
+					f = fetchedOffset{offset: -1, leaderEpoch: -1, code: t.Err}
 				case req.Version == 0:
 					f = core.fetchZooKeeper(asked.Group, p, t.ID)
 				default:
@@ -119,7 +119,7 @@ func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 				}
 				if f.metadata != "" {
 					if again.refusesPartition(asked.Group, p) {
-						f = fetched{offset: -1, leaderEpoch: -1, code: protocol.ErrInvalidRequest}
+						f = fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrInvalidRequest}
 					}
 					again.Spend(len(f.metadata))
 				}
@@ -130,12 +130,12 @@ func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 }
 
 // fetchAll answers for every partition that the group has committed.
-func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *named, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	if again.refusesGroup(groupID) {
 		return protocol.ErrInvalidRequest
 	}
 	var partitions []partitionKey
-	var offsets []fetched
+	var offsets []fetchedOffset
 	var ids []protocol.UUID // the topic id stored with each offset
 	code := c.read(groupID, func(core *core) {
 		g := core.groups[groupID]
@@ -150,7 +150,7 @@ func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, top
 		if i == 0 || partitions[i-1].topic != p.topic {
 			topic = topics(p.topic, protocol.UUID{})
 		}
-		if !topic.shown(req.Version) || !(&offsetAndMetadata{topicID: ids[i]}).isOf(topic.ID) {
+		if !topic.isListed(req.Version) || !(&offsetAndMetadata{topicID: ids[i]}).isOf(topic.ID) {
 			continue
 		}
 		if n := len(out.Topics); n == 0 || out.Topics[n-1].Topic != p.topic {
@@ -163,15 +163,15 @@ func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, top
 	return code
 }
 
-// shown reports whether the answer to a request for all topics includes this topic.
-func (t *Topic) shown(version int16) bool {
+// isListed reports whether the answer to a request for all topics includes this topic.
+func (t *Topic) isListed(version int16) bool {
 	return t.Err != protocol.ErrTopicAuthorizationFailed && (version < 10 || !t.ID.IsZero())
 }
 
 // fetchedOverhead is the approximate size of a partition in the response, excluding its metadata.
 const fetchedOverhead = 64
 
-func fetchedPartition(partition int32, f fetched) kmsg.OffsetFetchResponseGroupTopicPartition {
+func fetchedPartition(partition int32, f fetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
 	return kmsg.OffsetFetchResponseGroupTopicPartition{
 		Partition: partition, Offset: f.offset, LeaderEpoch: f.leaderEpoch, Metadata: &f.metadata, ErrorCode: int16(f.code),
 	}

@@ -330,7 +330,7 @@ func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroups
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = req.Version
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))
-	var again named
+	var again seenNames
 	for i, id := range req.Groups {
 		out := &resp.Groups[i]
 		*out = kmsg.NewDescribeGroupsResponseGroup()

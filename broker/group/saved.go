@@ -7,14 +7,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// saved tracks how much of a group's state has been written. The state changes in memory first and its records are written
+// savedState tracks how much of a group's state has been written. The state changes in memory first and its records are written
 // afterwards, but the next coordinator knows only what was written. A member must not be told about state that is not
 // written yet, or the next coordinator could give the same partition to another member.
 //
 // So every response that is derived from the state goes through core.save, even if it adds no records. core.save waits
 // until all records that describe the current state are replicated. If one of them could not be written, the response is an
 // error, and the next save writes the whole state first.
-type saved struct {
+type savedState struct {
 	position  int64    // core.position of the newest write of this state
 	unsaved   bool     // a write has failed, so the next one must contain the whole state
 	unwritten []record // tombstones whose write failed; they delete members, or records of the group's former type
@@ -25,7 +25,7 @@ type saved struct {
 // earlier ones are replicated, which may be immediately. If an earlier write has failed, save writes the whole state
 // instead. To get it, save calls the callback named all with the tombstones that must be included, and writes the records
 // that the callback returns. If that callback is nil, save writes only the given records.
-func (c *core) save(s *saved, records []record, all func(tombstones []record) []record, finish func(protocol.ErrorCode)) {
+func (c *core) save(s *savedState, records []record, all func(tombstones []record) []record, finish func(protocol.ErrorCode)) {
 	removed, put := records, c.write
 	switch {
 	case all != nil && (s.unsaved || len(s.unwritten) > 0):
@@ -53,20 +53,20 @@ func (c *core) save(s *saved, records []record, all func(tombstones []record) []
 // saveMembers calls save for a consumer or streams group, and then calls settle.
 func (c *core) saveMembers(g *group, records []record, finish func(protocol.ErrorCode)) {
 	all := g.allRecords
-	if g.newer() == nil { // it has just become a classic group, whose one record holds the whole state
+	if g.modernState() == nil { // it has just become a classic group, whose one record holds the whole state
 		all = nil
 	}
 	waits := false
 	g.writes++
-	c.save(&g.saved, records, all, func(code protocol.ErrorCode) {
+	c.save(&g.savedState, records, all, func(code protocol.ErrorCode) {
 		g.writes--
 		finish(code)
 		if waits && c.groups[g.id] == g {
-			c.settle(g)
+			c.finishChange(g)
 		}
 	})
 	waits = true
-	c.settle(g)
+	c.finishChange(g)
 }
 
 // answerMember answers a request from a member of a consumer or streams group, once all the state that the answer depends on
@@ -76,7 +76,7 @@ func (c *core) answerMember(groupID string, records []record, err error, answer 
 	if err != nil {
 		c.reply(func() { answer(err) })
 		if g != nil {
-			c.settle(g)
+			c.finishChange(g)
 		}
 		return
 	}
@@ -91,11 +91,11 @@ func (c *core) answerMember(groupID string, records []record, err error, answer 
 // allRecords returns the whole state of a consumer or streams group. The records are preceded by tombstones for the group's
 // possible former types, and by the given tombstones.
 func (g *group) allRecords(tombstones []record) []record {
-	return slices.Concat(g.formerTombstones(), tombstones, g.newer().allRecords(g))
+	return slices.Concat(g.formerTombstones(), tombstones, g.modernState().allRecords(g))
 }
 
 // noteUnwritten keeps the tombstones of a failed write, so that the group's next write includes them.
-func (s *saved) noteUnwritten(records []record) {
+func (s *savedState) noteUnwritten(records []record) {
 	s.unwritten = append(s.unwritten, tombstonesOf(records)...)
 }
 

@@ -31,13 +31,13 @@ func (s *shard) Load(batch []byte) error { return s.load(batch) }
 // Begin implements [coordinator.Machine].
 func (s *shard) Begin() (coordinator.Loaded, machineActions) {
 	s.stats = Stats{} // loaded offsets were already counted when they were committed
-	a := s.act(s.finish(s.coordinator.now()))
+	a := s.applyTimers(s.activateGroups(s.coordinator.now()))
 	return coordinator.Loaded{Keys: len(s.core.groups), Skipped: s.skipped, Failure: s.failure}, a
 }
 
 // Step implements [coordinator.Machine].
 func (s *shard) Step(event any) machineActions {
-	return s.act(s.core.step(s.coordinator.now(), event))
+	return s.applyTimers(s.core.step(s.coordinator.now(), event))
 }
 
 // Written implements [coordinator.Machine].
@@ -48,8 +48,8 @@ func (s *shard) Written(w *write, _ int64, err error) machineActions {
 // Unload implements [coordinator.Machine].
 func (s *shard) Unload() machineActions { return s.Step(unloadEvent{}) }
 
-// act sets the timers that the core has asked for, and returns the other actions.
-func (s *shard) act(out actions) machineActions {
+// applyTimers sets the timers that the core has asked for, and returns the other actions.
+func (s *shard) applyTimers(out actions) machineActions {
 	if s.stats != (Stats{}) {
 		s.coordinator.mu.Lock()
 		s.coordinator.stats.add(&s.stats)

@@ -16,7 +16,7 @@ import (
 type shareGroup struct {
 	id string
 
-	roster[topicPartition, partitionSet, *shareMember] // roster.owners is unused, because members share partitions
+	memberTable[topicPartition, partitionSet, *shareMember] // memberTable.owners is unused, because members share partitions
 
 	topics        map[string]subscribedTopic
 	topicsVersion int64 // Topics.Version at the time when the topics map was built
@@ -40,13 +40,13 @@ type shareGroup struct {
 	incomplete bool             // some subscribed partitions have no state yet
 	unassigned bool             // the members, topics or initialized partitions have changed since the last assignment
 
-	saved
+	savedState
 	armedMs int64 // see group.armedMs
 }
 
 // shareMember is one member of a share group.
 type shareMember struct {
-	assignee[topicPartition, partitionSet] // its field assigned is the assignment last sent to the member
+	memberBase[topicPartition, partitionSet] // its field assigned is the assignment last sent to the member
 
 	names []string // the subscribed topics, sorted
 }
@@ -175,11 +175,11 @@ func (sg *shareGroup) lookUpTopics(topics Topics) (changed bool) {
 	return changed
 }
 
-// uninitialized lists the partitions that members are subscribed to and that have no state yet.
+// uninitializedPartitions lists the partitions that members are subscribed to and that have no state yet.
 //
 // If the group already has states for a topic, the topic's other partitions were added later, and start at offset 0
 // (KIP-932). If they started at the log end, the group would miss the records written before a heartbeat discovered them.
-func (sg *shareGroup) uninitialized() (missing []SharedPartition) {
+func (sg *shareGroup) uninitializedPartitions() (missing []SharedPartition) {
 	begun := map[protocol.UUID]bool{}
 	for p := range sg.initialized {
 		begun[p.topic] = true
@@ -200,14 +200,14 @@ func (sg *shareGroup) uninitialized() (missing []SharedPartition) {
 	return missing
 }
 
-// assign gives every partition that has a state to at least one member and, if possible, every member at least one
+// computeTargets gives every partition that has a state to at least one member and, if possible, every member at least one
 // partition. It moves as few partitions as it can.
-func (sg *shareGroup) assign() {
+func (sg *shareGroup) computeTargets() {
 	subscriptions := make([]consumerSubscription, 0, len(sg.members))
 	ids := sortedKeys(sg.members)
 	for _, id := range ids {
 		m := sg.members[id]
-		s := consumerSubscription{member: &assignee[topicPartition, partitionSet]{target: m.target}}
+		s := consumerSubscription{member: &memberBase[topicPartition, partitionSet]{target: m.target}}
 		for _, name := range m.names {
 			if t, ok := sg.topics[name]; ok {
 				s.topics = append(s.topics, t)
@@ -265,18 +265,18 @@ func (sg *shareGroup) state() state {
 	return stateStable
 }
 
-// armShares sets the timer for the next deadline of a share group, as core.arm does for other groups.
+// armShares sets the timer for the next deadline of a share group, as core.scheduleTick does for other groups.
 func (c *core) armShares(sg *shareGroup) {
 	if next := sg.nextDeadline(); next != 0 && (sg.armedMs == 0 || next < sg.armedMs) {
 		sg.armedMs = next
-		c.out.wakes = append(c.out.wakes, wake{groupID: sg.id, atMs: next})
+		c.out.wakes = append(c.out.wakes, timerRequest{groupID: sg.id, atMs: next})
 	}
 }
 
 // expireShares removes the members whose session is over.
 func (c *core) expireShares(sg *shareGroup) {
 	sg.armedMs = 0
-	if late := sg.late(c.now.monotonicMs); len(late) > 0 {
+	if late := sg.overdueMembers(c.now.monotonicMs); len(late) > 0 {
 		c.stats.SessionsExpired += int64(len(late))
 		c.saveShares(sg, c.removeShareMembers(sg, late), func(protocol.ErrorCode) {})
 	}
@@ -298,7 +298,7 @@ func (c *core) reassignShares(sg *shareGroup) []record {
 	sg.epoch++
 	sg.unassigned = false
 	var records []record
-	for _, m := range sg.retarget(sg.assign) {
+	for _, m := range sg.updateTargets(sg.computeTargets) {
 		records = append(records, sg.targetRecord(m))
 	}
 	return append(records, sg.groupRecords()...)
@@ -306,7 +306,7 @@ func (c *core) reassignShares(sg *shareGroup) []record {
 
 // saveShares calls core.save for a share group.
 func (c *core) saveShares(sg *shareGroup, records []record, finish func(protocol.ErrorCode)) {
-	c.save(&sg.saved, records, func(tombstones []record) []record { return slices.Concat(tombstones, sg.allRecords()) }, finish)
+	c.save(&sg.savedState, records, func(tombstones []record) []record { return slices.Concat(tombstones, sg.allRecords()) }, finish)
 }
 
 // deleteShares removes a share group without members: first the states of its partitions, then the group.

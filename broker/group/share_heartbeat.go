@@ -20,7 +20,7 @@ type shareHeartbeat struct {
 func shareHeartbeatFailed(version int16, err error) *kmsg.ShareGroupHeartbeatResponse {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version = version
-	resp.ErrorCode, resp.ErrorMessage = explain(err)
+	resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
 	return resp
 }
 
@@ -83,7 +83,7 @@ func (c *core) heartbeatShares(e shareHeartbeat) {
 	}
 	if changed || sg.incomplete || sg.topicsVersion != e.topics.Version() {
 		if moved := sg.lookUpTopics(e.topics); moved || changed || sg.incomplete {
-			if missing := sg.uninitialized(); len(missing) > 0 {
+			if missing := sg.uninitializedPartitions(); len(missing) > 0 {
 				if moved || changed {
 					sg.unsaved, sg.unassigned = true, true
 				}
@@ -117,7 +117,7 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 		sg.unassigned = true
 	}
 	// Members have subscribed to more partitions during this initialization, so start another one.
-	if missing := sg.uninitialized(); len(missing) > 0 && !sg.incomplete {
+	if missing := sg.uninitializedPartitions(); len(missing) > 0 && !sg.incomplete {
 		sg.incomplete = true
 		c.startShareWork(sg, nil, &shareWork{partitions: missing, finish: (*core).sharesInitialized})
 		return

@@ -83,8 +83,8 @@ func (sg *shareGroup) tombstones() []record {
 	return slices.Concat(sg.unwritten, tombstonesFor(sg.id, "", keyShareTargetEpoch, keyShareInitialized, keyShareGroup))
 }
 
-// share loads a record of a share group.
-func (l *loader) share(r *loadedRecord) error {
+// loadShareRecord loads a record of a share group.
+func (l *loader) loadShareRecord(r *loadedRecord) error {
 	sg := l.core.shares[r.groupID]
 	if r.isTombstone {
 		switch {

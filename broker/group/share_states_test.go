@@ -185,7 +185,7 @@ func TestShareStatesOfASuccessorHaveAHigherEpoch(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				l.finish(instant{k.nowMs, k.nowMs})
+				l.activateGroups(eventTime{k.nowMs, k.nowMs})
 			}
 		}
 	}

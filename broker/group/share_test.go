@@ -26,7 +26,7 @@ func newSharers(t *testing.T, counts map[string]int32) *sharers {
 }
 
 func (s *sharers) step(event any) {
-	out := s.core.step(instant{s.nowMs, s.nowMs}, event)
+	out := s.core.step(eventTime{s.nowMs, s.nowMs}, event)
 	for _, f := range out.replies {
 		f()
 	}
@@ -221,7 +221,7 @@ func (s *sharers) reload() {
 			s.t.Fatal(err)
 		}
 	}
-	l.finish(instant{s.nowMs, s.nowMs})
+	l.activateGroups(eventTime{s.nowMs, s.nowMs})
 	before, after := s.core.shares["g"], next.shares["g"]
 	if before != nil && !before.unsaved {
 		if after == nil || after.epoch != before.epoch || len(after.members) != len(before.members) || !maps.Equal(after.initialized, before.initialized) {

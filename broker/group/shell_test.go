@@ -255,12 +255,12 @@ func BenchmarkIdleGroups(b *testing.B) {
 			for b.Loop() {
 				cfg := Config{}.withDefaults()
 				core := newCore(&cfg, protocol.NewUUID, new(Stats))
-				core.now = instant{monotonicMs: 1}
+				core.now = eventTime{monotonicMs: 1}
 				before := heapBytes()
 				for i := range groups {
 					g := core.getOrCreate(fmt.Sprint("group-", i))
 					for p := range offsets {
-						core.setOffset(g, partitionKey{topic: "orders", partition: int32(p)}, committed{})
+						core.setOffset(g, partitionKey{topic: "orders", partition: int32(p)}, committedOffset{})
 					}
 				}
 				b.ReportMetric(float64(heapBytes()-before)/groups, "B/group")

@@ -41,11 +41,11 @@ type simulation struct {
 	rng  *rand.Rand
 	cfg  Config
 	core *core
-	now  instant
+	now  eventTime
 
 	queue   []*write // not yet in the log
 	log     [][]byte // batches
-	wakes   []wake
+	wakes   []timerRequest
 	asked   int // requests that must be answered
 	replied int
 	step    int
@@ -59,7 +59,7 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	if s.rng.IntN(2) == 0 {
 		s.cfg.InitialRebalanceDelay = 3e9
 	}
-	s.now = instant{monotonicMs: 1, wallMs: 1_700_000_000_000}
+	s.now = eventTime{monotonicMs: 1, wallMs: 1_700_000_000_000}
 	s.core = s.newCore(new(Stats))
 	return s
 }
@@ -331,7 +331,7 @@ func (s *simulation) restart() {
 	}
 	s.queue, s.wakes = nil, nil
 	s.core = s.load()
-	acts := (&loader{core: s.core}).finish(s.now)
+	acts := (&loader{core: s.core}).activateGroups(s.now)
 	s.queue, s.wakes = acts.writes, acts.wakes
 }
 

@@ -59,7 +59,7 @@ func (t streamsTasks) give(has streamsTasks, isFree func(taskID, bool) bool) (wa
 // offsets are kept in [group]. The coordinator knows the topology of the application and assigns its tasks. As in a
 // consumer group, each member moves to its target with its own heartbeats (see reconcile).
 type streamsGroup struct {
-	roster[taskID, streamsTasks, *streamsMember]
+	memberTable[taskID, streamsTasks, *streamsMember]
 
 	topology *streamsTopology
 
@@ -79,7 +79,7 @@ type streamsGroup struct {
 
 // streamsMember is one member of a streams group.
 type streamsMember struct {
-	assignee[taskID, streamsTasks]
+	memberBase[taskID, streamsTasks]
 
 	topologyEpoch int32
 	processID     string // members of one process share the states of their tasks
@@ -114,7 +114,7 @@ func (sg *streamsGroup) isAway() bool {
 
 // remove takes a member out of the group.
 func (sg *streamsGroup) remove(m *streamsMember) {
-	sg.roster.remove(m)
+	sg.memberTable.remove(m)
 	if !m.assigned.isEmpty() {
 		sg.endpointEpoch++
 	}
@@ -138,7 +138,7 @@ func (sg *streamsGroup) stateName() string {
 	switch {
 	case len(sg.members) == 0:
 		return "Empty"
-	case !sg.plan.ready():
+	case !sg.plan.isReady():
 		return "NotReady"
 	case sg.outdated:
 		return "Assigning"

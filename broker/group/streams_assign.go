@@ -35,7 +35,7 @@ func (sg *streamsGroup) assignTasks(standbys int) {
 	active, loads := make(map[taskID]*streamsMember, len(tasks)), newLeastLoaded(make([]int, len(members)), order)
 	give := func(t taskID, m *streamsMember) {
 		next[m].active[t], active[t] = struct{}{}, m
-		loads.change(index[m], 1)
+		loads.addLoad(index[m], 1)
 	}
 	most := (len(tasks) + len(members) - 1) / len(members)
 	for _, m := range members {
@@ -69,7 +69,7 @@ func (sg *streamsGroup) assignTasks(standbys int) {
 		for _, t := range last {
 			if from, to := active[t], members[loads.first()]; len(next[from].active) > len(next[to].active)+1 {
 				delete(next[from].active, t)
-				loads.change(index[from], -1)
+				loads.addLoad(index[from], -1)
 				give(t, to)
 				moved = true
 			}
@@ -82,7 +82,7 @@ func (sg *streamsGroup) assignTasks(standbys int) {
 }
 
 func (sg *streamsGroup) assignStandbys(standbys int, tasks []taskID, members []*streamsMember, next map[*streamsMember]*streamsTasks, active map[taskID]*streamsMember) {
-	stateful := sg.topology.stateful()
+	stateful := sg.topology.statefulSubtopologies()
 	for _, t := range tasks {
 		if !stateful[t.subtopology] {
 			continue

@@ -36,7 +36,7 @@ func (c *core) streamsHeartbeat(e streamsHeartbeatEvent) {
 func streamsHeartbeatFailed(version int16, err error) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 	resp.Version = version
-	resp.ErrorCode, resp.ErrorMessage = explain(err)
+	resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
 	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	return resp
 }
@@ -260,7 +260,7 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 		sg.planTasks(e.topics, settings.StreamsStandbys)
 	}
 	wait := sg.delayUntilMs - c.now.monotonicMs
-	if sg.outdated && sg.plan.ready() && wait <= 0 {
+	if sg.outdated && sg.plan.isReady() && wait <= 0 {
 		records = append(records, c.reassignTasks(g, settings.StreamsStandbys)...)
 	}
 	moved := sg.reconcile(m, owned, func(t taskID) bool { return !sg.processHas(m, t) })
@@ -290,7 +290,7 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 	resp.TopologyDescriptionRequired = c.cfg.StreamsDescriptions && sg.description == nil
 	if sg.outdated { // the member is waiting for its assignment, so shorten its heartbeat interval
 		soon := int32(streamsImpatienceMs)
-		if sg.plan.ready() {
+		if sg.plan.isReady() {
 			soon = int32(max(wait, 1))
 		}
 		resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, soon)
@@ -311,7 +311,7 @@ const streamsImpatienceMs = 500
 // planTasks plans the tasks again after the topics or the number of standbys have changed.
 func (sg *streamsGroup) planTasks(topics Topics, standbys int) {
 	sg.plan, sg.topicsVersion, sg.standbys = planTopology(sg.topology, topics), topics.Version(), standbys
-	sg.outdated = sg.outdated || sg.plan.ready() && !sg.targetsFit()
+	sg.outdated = sg.outdated || sg.plan.isReady() && !sg.targetsFit()
 }
 
 // targetsFit reports whether the targets contain exactly the tasks of the plan, with as many standbys as the number
@@ -326,7 +326,7 @@ func (sg *streamsGroup) targetsFit() bool {
 		copies += len(m.target.standby)
 		processes[m.processID] = true
 	}
-	tasks, stateful := sg.allTasks(), sg.topology.stateful()
+	tasks, stateful := sg.allTasks(), sg.topology.statefulSubtopologies()
 	for _, t := range tasks {
 		if _, ok := targeted[t]; !ok {
 			return false
@@ -436,7 +436,7 @@ func (c *core) reassignTasks(g *group, standbys int) []record {
 	sg := g.streams
 	sg.epoch++
 	var records []record
-	for _, m := range sg.retarget(func() { sg.assignTasks(standbys) }) {
+	for _, m := range sg.updateTargets(func() { sg.assignTasks(standbys) }) {
 		records = append(records, g.streamsTargetRecord(m))
 	}
 	sg.outdated, sg.delayUntilMs = false, 0
@@ -468,7 +468,7 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 		records = append(records, g.streamsMemberTombstones(m.id)...)
 		g.streams.remove(m)
 	}
-	if g.streams.plan.ready() {
+	if g.streams.plan.isReady() {
 		records = append(records, c.reassignTasks(g, c.cfg.settings(g.id).StreamsStandbys)...)
 	} else {
 		// Write the group's records now. If the group is empty, their timestamp tells after the next load when it became
@@ -484,7 +484,7 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 }
 
 func (sg *streamsGroup) removeLate(c *core, g *group) (removed int, records []record) {
-	late := sg.late(c.now.monotonicMs)
+	late := sg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
 		records = c.removeStreams(g, late)
 	}

@@ -25,7 +25,7 @@ func (g *group) streamsGroupRecords() []record {
 	sg := g.streams
 	epoch := binary.BigEndian.AppendUint32(make([]byte, 2, 32), uint32(sg.epoch))
 	group := append(epoch[:6:6], make([]byte, 8)...) // an empty hash of the topics, which Apache Kafka recomputes
-	if sg.topology != nil && sg.plan.ready() {
+	if sg.topology != nil && sg.plan.isReady() {
 		group = append(group, 1, 0, 4) // one tagged field, tag 0: the epoch of the validated topology
 		group = binary.BigEndian.AppendUint32(group, uint32(sg.topology.epoch))
 	} else {
@@ -256,8 +256,8 @@ func (g *group) streamsTombstones() []record {
 	return append(list, tombstonesFor(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
 }
 
-// streams loads a record of a streams group.
-func (l *loader) streams(r *loadedRecord) error {
+// loadStreamsRecord loads a record of a streams group.
+func (l *loader) loadStreamsRecord(r *loadedRecord) error {
 	g := l.core.groups[r.groupID]
 	if r.isTombstone && (g == nil || g.streams == nil) {
 		return nil
@@ -269,7 +269,7 @@ func (l *loader) streams(r *loadedRecord) error {
 		g.consumer, g.streams, g.protocolType = nil, newStreamsGroup(), streamsProtocolType
 	}
 	sg := g.streams
-	g.stateTimestampMs = l.timestampMs // see loader.consumer
+	g.stateTimestampMs = l.timestampMs // see loader.loadConsumerRecord
 	if r.isTombstone {
 		switch r.version {
 		case keyStreamsGroup:

@@ -55,7 +55,7 @@ func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (s
 			s := &sg.topology.subtopologies[i]
 			d := kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
 				SubtopologyID: s.SubtopologyID, SourceTopics: s.SourceTopics, RepartitionSinkTopics: s.RepartitionSinkTopics,
-				StateChangelogTopics: sg.sized(s.StateChangelogTopics), RepartitionSourceTopics: sg.sized(s.RepartitionSourceTopics),
+				StateChangelogTopics: sg.withPartitionCounts(s.StateChangelogTopics), RepartitionSourceTopics: sg.withPartitionCounts(s.RepartitionSourceTopics),
 			}
 			out.Topology.Subtopologies = append(out.Topology.Subtopologies, d)
 			size += 256 * (1 + len(s.SourceTopics) + len(s.RepartitionSinkTopics) + len(s.StateChangelogTopics) + len(s.RepartitionSourceTopics))
@@ -85,8 +85,8 @@ func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (s
 	return size
 }
 
-// sized returns a copy of the list of internal topics, with the partition counts from the plan.
-func (sg *streamsGroup) sized(list []kmsg.TopicInfo) []kmsg.TopicInfo {
+// withPartitionCounts returns a copy of the list of internal topics, with the partition counts from the plan.
+func (sg *streamsGroup) withPartitionCounts(list []kmsg.TopicInfo) []kmsg.TopicInfo {
 	out := make([]kmsg.TopicInfo, len(list))
 	for i := range list {
 		out[i] = list[i]

@@ -360,7 +360,7 @@ func TestStreamsTasksAreCountedBeforeTheyAreMade(t *testing.T) {
 		{"a topic 2000 times", topology(1, 2000, true), true},
 	} {
 		p := planTopology(newStreamsTopology(tt.topology), fixedTopics{1, counts})
-		if p.ready() != tt.fits || !tt.fits && (p.tasks != nil || p.status != streamsWronglyPartitioned) {
+		if p.isReady() != tt.fits || !tt.fits && (p.tasks != nil || p.status != streamsWronglyPartitioned) {
 			t.Errorf("%s: status %d %q, %d subtopologies have tasks", tt.what, p.status, p.detail, len(p.tasks))
 		}
 	}
@@ -605,11 +605,11 @@ func TestStreamsMemberJoinsWhileItsGroupIsDeleted(t *testing.T) {
 	s.settleStreams(first)
 	first.epoch = epochLeave
 	s.beatStreams(first)
-	deletion := s.core.step(instant{s.nowMs, s.nowMs}, deleteGroupEvent{groupID: "g", done: func(protocol.ErrorCode) {}}).writes
+	deletion := s.core.step(eventTime{s.nowMs, s.nowMs}, deleteGroupEvent{groupID: "g", done: func(protocol.ErrorCode) {}}).writes
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis, req.Topology, req.ProcessID = 1, "g", next.id, 60_000, next.topology, &next.process
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-	joined := s.core.step(instant{s.nowMs, s.nowMs}, streamsHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.StreamsGroupHeartbeatResponse, _ []InternalTopic) {
+	joined := s.core.step(eventTime{s.nowMs, s.nowMs}, streamsHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.StreamsGroupHeartbeatResponse, _ []InternalTopic) {
 		next.epoch = r.MemberEpoch
 	}}).writes
 	s.save(append(deletion, joined...), s.step)

@@ -49,8 +49,8 @@ func (t *streamsTopology) equal(other *streamsTopology) bool {
 	return t.epoch == other.epoch && reflect.DeepEqual(t.subtopologies, other.subtopologies)
 }
 
-// stateful reports for each subtopology id whether the subtopology has changelog topics, and so can have standby tasks.
-func (t *streamsTopology) stateful() map[string]bool {
+// statefulSubtopologies reports for each subtopology id whether the subtopology has changelog topics, and so can have standby tasks.
+func (t *streamsTopology) statefulSubtopologies() map[string]bool {
 	list := map[string]bool{}
 	for i := range t.subtopologies {
 		list[t.subtopologies[i].SubtopologyID] = len(t.subtopologies[i].StateChangelogTopics) > 0
@@ -98,7 +98,7 @@ type streamsPlan struct {
 	internals map[string]int32 // the partition count of each internal topic, by name
 }
 
-func (p *streamsPlan) ready() bool { return p.status == 0 && p.tasks != nil }
+func (p *streamsPlan) isReady() bool { return p.status == 0 && p.tasks != nil }
 
 // InternalTopic is a topic that the broker creates for a Streams application.
 type InternalTopic struct {

@@ -62,7 +62,7 @@ func (c *core) sync(e syncEvent) {
 		r := c.syncConsumers(g, req)
 		if r.code != protocol.None {
 			answer(r)
-			c.settle(g)
+			c.finishChange(g)
 			return
 		}
 		c.answerSynced(g, r, answer)
@@ -90,16 +90,16 @@ func (c *core) sync(e syncEvent) {
 	g.clearPendingSync(m)
 	if g.state == stateStable {
 		c.extendSession(m)
-		c.answerSynced(g, g.synced(m), answer)
+		c.answerSynced(g, g.syncResult(m), answer)
 		return
 	}
 	// Answer an earlier SyncGroup that this one supersedes.
 	c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	m.sync = &syncWaiter{version: req.Version, done: e.done}
 	if m.id == g.leaderID {
-		c.assign(g, req.GroupAssignment)
+		c.storeAssignment(g, req.GroupAssignment)
 	}
-	c.settle(g)
+	c.finishChange(g)
 }
 
 // answerSynced answers a SyncGroup when everything that the answer depends on is replicated: the next coordinator
@@ -113,14 +113,14 @@ func (c *core) answerSynced(g *group, r syncResult, answer func(syncResult)) {
 	})
 }
 
-func (g *group) synced(m *member) syncResult {
+func (g *group) syncResult(m *member) syncResult {
 	return syncResult{protocolType: g.protocolType, protocol: g.protocol, hasProtocol: g.hasProtocol, assignment: m.assignment}
 }
 
-// assign writes the leader's assignment to the log and, when it is replicated, sends each member its part. If the leader
+// storeAssignment writes the leader's assignment to the log and, when it is replicated, sends each member its part. If the leader
 // loses its connection, it may send a second assignment while the first is being written. The second is ignored: the
 // members receive the first, and the next coordinator must load the same one.
-func (c *core) assign(g *group, assignment []kmsg.SyncGroupRequestGroupAssignment) {
+func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroupAssignment) {
 	if g.assigning == g.generation {
 		return
 	}
@@ -146,7 +146,7 @@ func (c *core) assign(g *group, assignment []kmsg.SyncGroupRequestGroupAssignmen
 		}
 		c.setState(g, stateStable)
 		for _, m := range g.members {
-			if c.answerSync(m, g.synced(m)) {
+			if c.answerSync(m, g.syncResult(m)) {
 				c.extendSession(m)
 			}
 		}

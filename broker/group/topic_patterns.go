@@ -53,7 +53,7 @@ func (s *bitSet) add(n int) {
 func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []string, steps *int) map[string]patternMatch {
 	found := make(map[string]patternMatch, len(patterns))
 	slices.Sort(names)
-	numbers, known := t.look(patterns, names)
+	numbers, known := t.lookUpCached(patterns, names)
 	for text, p := range patterns {
 		result := patternMatch{complete: true}
 		k, m := known[text], (*pattern.Matcher)(nil)
@@ -84,8 +84,8 @@ func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []stri
 	return found
 }
 
-// look returns the bit set index of each name, and the cached results for each pattern. It creates missing entries.
-func (t *topicPatterns) look(patterns map[string]*pattern.Pattern, names []string) ([]int, map[string]*topicPattern) {
+// lookUpCached returns the bit set index of each name, and the cached results for each pattern. It creates missing entries.
+func (t *topicPatterns) lookUpCached(patterns map[string]*pattern.Pattern, names []string) ([]int, map[string]*topicPattern) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.most = max(t.most, len(names))

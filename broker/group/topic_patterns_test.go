@@ -80,7 +80,7 @@ func TestRememberedPatternsAreBounded(t *testing.T) {
 func TestMemberKeepsPartitionsWhilePatternIsMatched(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"clicks-1": 2, "clicks-2": 2})
 	m := &client{id: "a", pattern: ptr("clicks-.*")}
-	s.settle(m)
+	s.finishChange(m)
 	s.reload()
 	beat := func(topics Topics) *kmsg.ConsumerGroupHeartbeatResponse {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()

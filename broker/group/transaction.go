@@ -63,7 +63,7 @@ func (c *core) pendingWritten(g *group, producerID int64, p partitionKey, w *wri
 	case !inLog, o.ended == endedAborted:
 		list = slices.Delete(list, i, i+1)
 	case o.ended == endedCommitted:
-		c.setOffset(g, p, committed{offsetAndMetadata: o.offsetAndMetadata, position: o.position})
+		c.setOffset(g, p, committedOffset{offsetAndMetadata: o.offsetAndMetadata, position: o.position})
 		c.stats.OffsetCommits++
 		list = slices.Delete(list, i, i+1)
 	default:
@@ -84,7 +84,7 @@ func (c *core) endTransaction(e transactionEvent) {
 				switch {
 				case o.write == nil:
 					if e.committed {
-						c.setOffset(g, p, committed{offsetAndMetadata: o.offsetAndMetadata, position: o.position})
+						c.setOffset(g, p, committedOffset{offsetAndMetadata: o.offsetAndMetadata, position: o.position})
 						c.stats.OffsetCommits++
 					}
 					continue
@@ -97,6 +97,6 @@ func (c *core) endTransaction(e transactionEvent) {
 			}
 			c.keepPending(g, e.producerID, p, keep)
 		}
-		c.settle(g)
+		c.finishChange(g)
 	}
 }

@@ -84,8 +84,8 @@ func firstDifference(want, got string) string {
 type world interface {
 	// ask sends a request; the answer comes into the returned box, now or later.
 	ask(req kmsg.Request) *answer
-	// settle waits until nothing more happens by itself.
-	settle(a *answer, patient bool)
+	// finishChange waits until nothing more happens by itself.
+	finishChange(a *answer, patient bool)
 	// command runs what is not a request.
 	command(name string, args args) (string, error)
 	sleep(d time.Duration)
@@ -176,7 +176,7 @@ func (s *script) run(t *testing.T, line string) string {
 		if p == nil {
 			t.Fatalf("%s: nobody waits", line)
 		}
-		s.world.settle(p.answer, true)
+		s.world.finishChange(p.answer, true)
 		return s.show(p)
 	}
 	req := s.request(name, a)
@@ -189,7 +189,7 @@ func (s *script) run(t *testing.T, line string) string {
 	}
 	p := &pendingStep{answer: s.world.ask(req), as: a["as"]}
 	_, background := a["bg"]
-	s.world.settle(p.answer, !background)
+	s.world.finishChange(p.answer, !background)
 	if background && !p.answer.ready() {
 		s.waiting[a["bg"]] = p
 		return "waits\n"
@@ -202,7 +202,7 @@ func (s *script) arrivals() string {
 	var out string
 	for _, name := range sortedKeys(s.waiting) {
 		p := s.waiting[name]
-		s.world.settle(p.answer, false)
+		s.world.finishChange(p.answer, false)
 		if p.answer.ready() {
 			delete(s.waiting, name)
 			out += name + ": " + s.show(p)
@@ -613,7 +613,7 @@ func (w *ourWorld) ask(req kmsg.Request) *answer {
 	return a
 }
 
-func (w *ourWorld) settle(a *answer, patient bool) {
+func (w *ourWorld) finishChange(a *answer, patient bool) {
 	synctest.Wait()
 	if a.ready() && a.resp != nil {
 		throughWire(w.t, a)
@@ -802,7 +802,7 @@ func roundTrip(address string, req kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(bytes.Clone(body[skip:]))
 }
 
-func (w *apacheWorld) settle(a *answer, patient bool) {
+func (w *apacheWorld) finishChange(a *answer, patient bool) {
 	d := 400 * time.Millisecond
 	if patient {
 		d = time.Minute

@@ -23,10 +23,10 @@ func (n *Network) Audit(to *audit.Log) (stop func()) {
 		for {
 			select {
 			case e := <-n.events:
-				to.Note(*e)
+				to.RecordAsync(*e)
 			case <-stopped:
 				for range len(n.events) {
-					to.Note(*<-n.events)
+					to.RecordAsync(*<-n.events)
 				}
 				return
 			}

@@ -41,7 +41,7 @@ func TestConnectionsLogInAnewBeforeTheirSessionExpires(t *testing.T) {
 			}
 			answer := kmsg.NewPtrApiVersionsResponse()
 			answer.Version, answer.ApiKeys = 3, []kmsg.ApiVersionsResponseApiKey{{ApiKey: 18, MaxVersion: 3}}
-			switch v := gate.Frame(frame); v.Do {
+			switch v := gate.HandleFrame(frame); v.Do {
 			case auth.Reply:
 				conn.Write(v.Answer)
 			case auth.Serve:

@@ -40,7 +40,7 @@ func NewDialer(c *config.Config, listener string, protocol config.SecurityProtoc
 	}
 	if protocol.SASL() {
 		var err error
-		if d.mechanism, err = mechanism(c, listener); err != nil {
+		if d.mechanism, err = clientMechanism(c, listener); err != nil {
 			return nil, fmt.Errorf("log in to listener %s of other nodes: %w", listener, err)
 		}
 	}
@@ -74,7 +74,7 @@ func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	secured, err := d.secure(ctx, conn, address)
+	secured, err := d.authenticate(ctx, conn, address)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -85,7 +85,7 @@ func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
 	return secured, nil
 }
 
-func (d *Dialer) secure(ctx context.Context, conn net.Conn, address string) (*Conn, error) {
+func (d *Dialer) authenticate(ctx context.Context, conn net.Conn, address string) (*Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err

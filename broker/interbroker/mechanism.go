@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// mechanism makes the client's side of the SASL mechanism by which nodes log in to each other. The credentials come from
+// clientMechanism makes the client's side of the SASL mechanism by which nodes log in to each other. The credentials come from
 // the JAAS configuration that the listener also uses for its clients.
-func mechanism(c *config.Config, listener string) (sasl.Mechanism, error) {
+func clientMechanism(c *config.Config, listener string) (sasl.Mechanism, error) {
 	key := "sasl.mechanism.inter.broker.protocol"
 	if l := c.Broker().Listeners.Find(listener); l == nil || l.Controller {
 		key = "sasl.mechanism.controller.protocol"

@@ -61,9 +61,9 @@ type Network struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
-	pending  unauthenticated
-	computes *auth.Turns   // limits concurrent TLS handshake computation to a quarter of the processors
-	warned   audit.Repeats // limits repeated warnings about the same peer
+	pending  pendingLogins
+	computes *auth.FairSemaphore // limits concurrent TLS handshake computation to a quarter of the processors
+	warned   audit.LogLimiter    // limits repeated warnings about the same peer
 
 	mu       sync.Mutex
 	accepted map[*stream]struct{} // streams that Authorize has allowed, to check again in Recheck
@@ -76,7 +76,7 @@ func NewNetwork(listener net.Listener, opts NetworkOptions) *Network {
 	}
 	n := &Network{opts: opts, listener: listener, streams: make(chan net.Conn), accepted: map[*stream]struct{}{},
 		events:   make(chan *audit.Event, maxWaitingEvents),
-		computes: auth.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.Repeats{Every: time.Minute, Most: 1024}}
+		computes: auth.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.LogLimiter{Every: time.Minute, Most: 1024}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if listener != nil {
 		n.wg.Go(n.serve)
@@ -110,7 +110,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := n.opts.Dialer.dial(ctx, address)
 	if err != nil {
 		if errors.Is(err, errOtherSecret) {
-			n.warn("", address, "Cannot connect to another node of the cluster", "peer", address, "err", err)
+			n.warnRateLimited("", address, "Cannot connect to another node of the cluster", "peer", address, "err", err)
 		}
 		return nil, err
 	}
@@ -120,13 +120,13 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 		c.conn.Close()
 		return nil, fmt.Errorf("connect to the controller listener at %s: %w", address, errors.Join(err, ctx.Err()))
 	}
-	return renewable{c.conn, c.renewAt}, nil
+	return expiringConn{c.conn, c.renewAt}, nil
 }
 
-// warn logs a warning about a peer at most once a minute, because a node retries several times a second. For an incoming
+// warnRateLimited logs a warning about a peer at most once a minute, because a node retries several times a second. For an incoming
 // connection, the parameter client is the peer's network; otherwise it is empty.
-func (n *Network) warn(client, peer, message string, args ...any) {
-	if repeated, ok := n.warned.Say(client, "", peer, time.Now()); ok {
+func (n *Network) warnRateLimited(client, peer, message string, args ...any) {
+	if repeated, ok := n.warned.Allow(client, "", peer, time.Now()); ok {
 		n.opts.Logger.Warn(message, append(args, "repeated", repeated)...)
 	}
 }
@@ -167,15 +167,15 @@ func (n *Network) serve() {
 			}
 			continue
 		}
-		if displaced := n.pending.enter(conn, peerAddress(conn)); displaced != nil {
+		if displaced := n.pending.add(conn, peerAddress(conn)); displaced != nil {
 			displaced.Close()
 		}
-		n.wg.Go(func() { n.admit(conn) })
+		n.wg.Go(func() { n.authenticateIncoming(conn) })
 	}
 }
 
-// admit authenticates one connection and hands it to Accept as a stream.
-func (n *Network) admit(conn net.Conn) {
+// authenticateIncoming authenticates one connection and hands it to Accept as a stream.
+func (n *Network) authenticateIncoming(conn net.Conn) {
 	ctx, cancel := context.WithTimeout(n.ctx, authenticationLimit)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	accepted, who, err := n.authenticate(ctx, conn)
@@ -209,7 +209,7 @@ func (n *Network) reportRefusal(conn net.Conn, who string, err error) {
 		return
 	}
 	address := peerAddress(conn)
-	n.warn(auth.NetworkOf(address).String(), address.String(), message, "peer", peer, "principal", who, "err", n.opts.Secret.Explain(err))
+	n.warnRateLimited(auth.NetworkOf(address).String(), address.String(), message, "peer", peer, "principal", who, "err", n.opts.Secret.Explain(err))
 }
 
 // authenticate authenticates the other end of a connection. It returns the connection as a stream, and the other end's
@@ -222,7 +222,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	} else if a != nil {
 		config = a.TLS()
 	}
-	s := &stream{renewable: renewable{Conn: conn}, raw: conn, network: n, principal: auth.Anonymous, address: peerAddress(conn)}
+	s := &stream{expiringConn: expiringConn{Conn: conn}, raw: conn, network: n, principal: auth.Anonymous, address: peerAddress(conn)}
 	byAddress := false
 	if a != nil {
 		s.principal, byAddress = a.AnonymousPrincipal(s.address)
@@ -265,7 +265,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 		if gate == nil {
 			return n.accept(s, frame)
 		}
-		verdict := gate.Frame(frame)
+		verdict := gate.HandleFrame(frame)
 		if reason := cmp.Or(verdict.Refused, verdict.Err); reason != nil && !audited {
 			n.auditFailedLogin(s, cmp.Or(verdict.Mechanism, "SASL"), reason)
 			audited = true
@@ -323,7 +323,7 @@ func (n *Network) accept(s *stream, frame []byte) (net.Conn, string, error) {
 	var refused error
 	if n.opts.Secret == nil {
 		accepted = s
-		if refused = n.keep(s); refused != nil {
+		if refused = n.registerStream(s); refused != nil {
 			code = protocol.ErrClusterAuthorizationFailed
 			n.auditDenial(s, refused)
 		}

@@ -32,10 +32,10 @@ const listenerTag = 10_000
 // errBadEnvelope is the error for an Envelope request that does not identify a client.
 var errBadEnvelope = protocol.Errorf(protocol.ErrInvalidRequest, "the envelope names no client")
 
-// envelope returns the request that makes the other broker treat all later requests on the connection as the client's. It
+// envelopeRequest returns the request that makes the other broker treat all later requests on the connection as the client's. It
 // has the format that Apache Kafka's brokers use to forward a client's request to the controller (KIP-590), but contains no
 // embedded request.
-func (r *Represented) envelope() *kmsg.EnvelopeRequest {
+func (r *Represented) envelopeRequest() *kmsg.EnvelopeRequest {
 	e := kmsg.NewPtrEnvelopeRequest()
 	e.RequestPrincipal = []byte{0, 0} // version 0 of DefaultPrincipalData
 	e.RequestPrincipal = protocol.AppendString(e.RequestPrincipal, true, r.Principal.Type)
@@ -74,21 +74,21 @@ func ReadEnvelope(e *kmsg.EnvelopeRequest) (Represented, error) {
 
 // ConnectFor connects to another broker in order to send requests on behalf of a client.
 func (d *Dialer) ConnectFor(ctx context.Context, address string, who Represented) (*Conn, error) {
-	c, err := d.envelope(ctx, address, who)
+	c, err := d.dialWithEnvelope(ctx, address, who)
 	if err != nil {
 		return nil, err
 	}
 	return c.represent(ctx, who)
 }
 
-// envelope connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
+// dialWithEnvelope connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
 // the represented client.
-func (d *Dialer) envelope(ctx context.Context, address string, who Represented) (*Conn, error) {
+func (d *Dialer) dialWithEnvelope(ctx context.Context, address string, who Represented) (*Conn, error) {
 	c, err := d.dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.Request(ctx, who.envelope())
+	answer, err := c.Request(ctx, who.envelopeRequest())
 	if err != nil {
 		return nil, fmt.Errorf("%s does not accept the client requests that this broker forwards: %w", address, err)
 	}
@@ -102,7 +102,7 @@ func (d *Dialer) envelope(ctx context.Context, address string, who Represented) 
 
 // DialFor is like ConnectFor, but returns the raw connection, for use by a Kafka client.
 func (d *Dialer) DialFor(ctx context.Context, address string, who Represented) (net.Conn, error) {
-	c, err := d.envelope(ctx, address, who)
+	c, err := d.dialWithEnvelope(ctx, address, who)
 	if err != nil {
 		return nil, err
 	}

@@ -104,15 +104,15 @@ func (s *Secret) Config() *tls.Config {
 		// The connecting end has already verified the listening end at this point, and presents the same key.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown.certificate, nil },
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.common(hello.SupportedProtos).certificate},
+			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.commonKey(hello.SupportedProtos).certificate},
 				ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true, VerifyConnection: known}, nil
 		},
 	}
 }
 
-// common returns the key to present to a node that has offered the given key names. A node that offers no names runs an
+// commonKey returns the key to present to a node that has offered the given key names. A node that offers no names runs an
 // older version without this negotiation, so it gets the oldest key.
-func (s *Secret) common(names []string) key {
+func (s *Secret) commonKey(names []string) key {
 	for _, k := range s.keys {
 		if slices.Contains(names, k.name) {
 			return k

@@ -14,9 +14,9 @@ import (
 // stream is an incoming connection from another node that [NetworkOptions.Authorize] has allowed. It is closed as soon as
 // its principal is no longer authorized or its session expires.
 type stream struct {
-	renewable // over TLS if the listener uses it
-	raw       net.Conn
-	network   *Network
+	expiringConn // over TLS if the listener uses it
+	raw          net.Conn
+	network      *Network
 
 	principal auth.Principal
 	address   netip.Addr
@@ -27,9 +27,9 @@ type stream struct {
 
 var errByToken = errors.New("a node of the cluster cannot authenticate with a delegation token")
 
-// keep registers a stream, and returns an error if its principal may not act as a cluster node. Invariant: a stream is added
+// registerStream registers a stream, and returns an error if its principal may not act as a cluster node. Invariant: a stream is added
 // to n.accepted before its permission is checked, so a concurrent Recheck cannot miss it.
-func (n *Network) keep(s *stream) error {
+func (n *Network) registerStream(s *stream) error {
 	if s.byToken {
 		return errByToken
 	}
@@ -37,7 +37,7 @@ func (n *Network) keep(s *stream) error {
 	n.accepted[s] = struct{}{}
 	if !s.expiresAt.IsZero() {
 		left := time.Until(s.expiresAt)
-		s.renewAt, s.expiry = time.Now().Add(left/100*85), time.AfterFunc(left, s.end)
+		s.renewAt, s.expiry = time.Now().Add(left/100*85), time.AfterFunc(left, s.closeSocket)
 	}
 	n.mu.Unlock()
 	return n.authorize(s)
@@ -62,15 +62,15 @@ func (n *Network) Recheck() {
 	for _, s := range streams {
 		if err := n.authorize(s); err != nil {
 			n.auditDenial(s, err)
-			s.end()
-			n.warn(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
+			s.closeSocket()
+			n.warnRateLimited(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
 				"peer", s.raw.RemoteAddr().String(), "principal", s.principal.String(), "err", err)
 		}
 	}
 }
 
-// end closes the socket under the stream. The owner of the stream then gets an error and calls Close.
-func (s *stream) end() { s.raw.Close() }
+// closeSocket closes the socket under the stream. The owner of the stream then gets an error and calls Close.
+func (s *stream) closeSocket() { s.raw.Close() }
 
 // Close implements net.Conn.
 func (s *stream) Close() error {
@@ -83,11 +83,11 @@ func (s *stream) Close() error {
 	return s.Conn.Close()
 }
 
-// renewable is a connection between nodes whose session may expire.
-type renewable struct {
+// expiringConn is a connection between nodes whose session may expire.
+type expiringConn struct {
 	net.Conn
 	renewAt time.Time // when to switch to a new connection; zero for never
 }
 
 // Expiring reports whether the connection will be closed soon, so that the next request should use another one.
-func (c renewable) Expiring() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
+func (c expiringConn) Expiring() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }

@@ -119,7 +119,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 	n, address := listen(t, NetworkOptions{Secret: secret})
 	all := max(1, runtime.GOMAXPROCS(0)/4)
 	for range all {
-		n.computes.Take(auth.Origin{})
+		n.computes.Acquire(auth.Origin{})
 	}
 	opened := make(chan error, 1)
 	go func() {
@@ -131,25 +131,25 @@ func TestHandshakesTakeTurns(t *testing.T) {
 			t.Fatal("the handshake waits for no turn")
 		}
 	}
-	n.computes.Give()
+	n.computes.Release()
 	if err := <-opened; err != nil {
 		t.Error(err)
 	}
 	for range all - 1 {
-		n.computes.Give()
+		n.computes.Release()
 	}
-	if taken := n.computes.Taken(); taken != 0 {
+	if taken := n.computes.InUse(); taken != 0 {
 		t.Errorf("%d turns got lost", taken)
 	}
 }
 
 func TestBusiestNetworkLosesItsOldestConnection(t *testing.T) {
-	var u unauthenticated
+	var u pendingLogins
 	address := map[net.Conn]string{}
 	enter := func(from string) string {
 		conn := new(net.TCPConn)
 		address[conn] = from
-		return address[u.enter(conn, netip.MustParseAddr(from))]
+		return address[u.add(conn, netip.MustParseAddr(from))]
 	}
 	enter("192.0.2.1")
 	for i := range maxUnauthenticated - 1 {

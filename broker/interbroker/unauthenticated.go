@@ -14,12 +14,12 @@ import (
 // maxUnauthenticated is how many connections to a controller listener may be authenticating at the same time.
 const maxUnauthenticated = 128
 
-// unauthenticated holds the incoming connections that have not finished authenticating.
+// pendingLogins holds the incoming connections that have not finished authenticating.
 //
 // If there are too many, the oldest connection of the IP network with the most connections is closed. So an attacker's idle
 // connections cannot lock out nodes on other networks. They cannot lock out nodes on the attacker's own network either,
 // because a real node finishes its login within milliseconds, before its connection becomes the oldest.
-type unauthenticated struct {
+type pendingLogins struct {
 	mu    sync.Mutex
 	conns []pendingConn // the oldest first
 }
@@ -29,8 +29,8 @@ type pendingConn struct {
 	from netip.Addr // the peer's IP network; see auth.NetworkOf
 }
 
-// enter adds a connection. If there are too many now, it returns the one to close, else nil.
-func (u *unauthenticated) enter(conn net.Conn, address netip.Addr) (displaced net.Conn) {
+// add adds a connection. If there are too many now, it returns the one to close, else nil.
+func (u *pendingLogins) add(conn net.Conn, address netip.Addr) (displaced net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.conns = append(u.conns, pendingConn{conn, auth.NetworkOf(address)})
@@ -50,7 +50,7 @@ func (u *unauthenticated) enter(conn net.Conn, address netip.Addr) (displaced ne
 }
 
 // leave removes a connection, if it is still there.
-func (u *unauthenticated) leave(conn net.Conn) {
+func (u *pendingLogins) leave(conn net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.conns = slices.DeleteFunc(u.conns, func(c pendingConn) bool { return c.conn == conn })
@@ -61,8 +61,8 @@ func (u *unauthenticated) leave(conn net.Conn) {
 func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Config) (*tls.Conn, error) {
 	under := &handshakeConn{Conn: conn, turns: n.computes, from: auth.Origin{Address: peerAddress(conn)}}
 	t := tls.Server(under, config)
-	under.turns.Take(under.from)
-	defer under.turns.Give()
+	under.turns.Acquire(under.from)
+	defer under.turns.Release()
 	err := t.HandshakeContext(ctx)
 	under.over = true
 	return t, err
@@ -72,7 +72,7 @@ func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Conf
 // bytes, so that a slow peer does not hold up other handshakes.
 type handshakeConn struct {
 	net.Conn
-	turns *auth.Turns
+	turns *auth.FairSemaphore
 	from  auth.Origin
 	over  bool // the handshake has finished
 }
@@ -82,7 +82,7 @@ func (h *handshakeConn) Read(b []byte) (int, error) {
 	if h.over {
 		return h.Conn.Read(b)
 	}
-	h.turns.Give()
-	defer h.turns.Take(h.from)
+	h.turns.Release()
+	defer h.turns.Acquire(h.from)
 	return h.Conn.Read(b)
 }

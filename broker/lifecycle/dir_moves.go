@@ -111,7 +111,7 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(m.n.Done)
+	ctx, cancel := context.WithCancel(m.n.Ctx)
 	m.moves[tp] = cancel
 	m.n.wg.Add(1)
 	go func() {

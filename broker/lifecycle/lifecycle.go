@@ -222,7 +222,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 }
 
 // KeepAlive starts a goroutine that sends heartbeats to the controller until the broker stops.
-func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Done) }) }
+func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Ctx) }) }
 
 func (n *Node) keepAlive(ctx context.Context) {
 	// The setting can be 0, as in Apache Kafka, but a ticker needs a positive interval.

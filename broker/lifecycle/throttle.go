@@ -28,10 +28,10 @@ type copyThrottle struct {
 	c        *request.Context
 	replicas string                          // the name of the topic setting that lists the throttled replicas
 	rate     func(*config.Replication) int64 // bytes per second
-	measure  *quota.Copying
+	measure  *quota.ReplicationMeter
 	// reassigned is not nil if barnabas.reassignment.bytes.per.second applies too. That limit applies to every replica that a
 	// reassignment adds. It needs no lists of throttled replicas, which an interrupted admin command would leave behind.
-	reassigned *quota.Even
+	reassigned *quota.SmoothLimiter
 }
 
 // SendingThrottle returns the limit on the traffic from this broker to followers.
@@ -42,7 +42,7 @@ func SendingThrottle(c *request.Context) replication.Throttle {
 // CopyingThrottle returns the limit on the traffic that this broker copies as a follower.
 func CopyingThrottle(c *request.Context) replication.Throttle {
 	t := newThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
-	t.reassigned = new(quota.Even)
+	t.reassigned = new(quota.SmoothLimiter)
 	return t
 }
 

@@ -22,7 +22,7 @@ type Represented struct {
 }
 
 func (r *Represented) listener(s *Server) *Listener {
-	return &Listener{server: s, name: r.Listener, endpoints: r.Endpoints, auth: represented{r.Principal}, attached: true}
+	return &Listener{server: s, name: r.Listener, endpoints: r.Endpoints, auth: representedAuthenticator{r.Principal}, attached: true}
 }
 
 // Attach returns a connection inside this process, on which a represented client's requests are served.
@@ -42,7 +42,7 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 // It may be called once, only by a handler, before that handler returns, and with no other request in flight.
 func (c *Conn) Represent(r Represented) error {
 	if err := c.server.recount(c, r.Address); err != nil {
-		if skipped, ok := c.server.options.Repeats.Say(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
+		if skipped, ok := c.server.options.Repeats.Allow(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
 			c.logger().Info("rejected a connection for a client of another broker", "reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
 		}
 		return err
@@ -77,20 +77,20 @@ type attachedConn struct {
 // RemoteAddr implements net.Conn. It returns the address of the represented client.
 func (c attachedConn) RemoteAddr() net.Addr { return c.peer }
 
-// represented is the Authenticator of a client that has authenticated elsewhere.
-type represented struct{ principal auth.Principal }
+// representedAuthenticator is the Authenticator of a client that has authenticated elsewhere.
+type representedAuthenticator struct{ principal auth.Principal }
 
-func (represented) TLS() *tls.Config        { return nil }
-func (represented) PlaintextAllowed() bool  { return true }
-func (represented) Gate() *auth.GateOptions { return nil }
-func (represented) TokenExists(string) bool { return false }
+func (representedAuthenticator) TLS() *tls.Config        { return nil }
+func (representedAuthenticator) PlaintextAllowed() bool  { return true }
+func (representedAuthenticator) Gate() *auth.GateOptions { return nil }
+func (representedAuthenticator) TokenExists(string) bool { return false }
 
 // CertificatePrincipal implements Authenticator. There is no TLS, so nothing calls it.
-func (represented) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
+func (representedAuthenticator) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
 	return auth.Principal{}, errNotAuthenticated
 }
 
 // AnonymousPrincipal implements Authenticator.
-func (r represented) AnonymousPrincipal(netip.Addr) (auth.Principal, bool) {
+func (r representedAuthenticator) AnonymousPrincipal(netip.Addr) (auth.Principal, bool) {
 	return r.principal, false
 }

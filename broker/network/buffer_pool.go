@@ -41,8 +41,8 @@ func (p *bufferPool) get() *buffer {
 	return b
 }
 
-// exhausted reports whether no buffer is left.
-func (p *bufferPool) exhausted() bool { return p.left.Load() <= 0 }
+// isExhausted reports whether no buffer is left.
+func (p *bufferPool) isExhausted() bool { return p.left.Load() <= 0 }
 
 func (b *buffer) put() {
 	b.pool.left.Add(1)

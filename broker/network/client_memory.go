@@ -18,16 +18,16 @@ type clientKey struct {
 // clientMemory tracks the memory that all connections of one client hold together.
 type clientMemory struct {
 	key         clientKey
-	connections int // guarded by clients.mu
+	connections int // guarded by clientTable.mu
 
 	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see arrivals
 	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
 }
 
-// clients has an entry for each client with an open connection that has needed memory.
+// clientTable has an entry for each client with an open connection that has needed memory.
 //
 // Lock order: mu is a leaf.
-type clients struct {
+type clientTable struct {
 	mu sync.Mutex
 	of map[clientKey]*clientMemory
 }

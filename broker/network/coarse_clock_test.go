@@ -17,7 +17,7 @@ func TestTheCoarseClockIsNotTheWallClock(t *testing.T) {
 		if b.started.Unix()-before.Unix() != seconds || b.started.Sub(before) != 0 {
 			t.Skip("times have another form in this version of Go")
 		}
-		b.tick()
+		b.updateClock()
 		if now := b.coarseNow.Load(); now < 1 || now > 1000 {
 			t.Errorf("after a change by %d seconds it is %d", seconds, now)
 		}

@@ -99,28 +99,28 @@ type Conn struct {
 	readAt       time.Time
 	slowRequest  slowRequest
 
-	arrival      arrival // the memory that is reserved for the frame in buf
+	arrival      incomingReservation // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.client
 	converted    atomic.Int64  // bytes of down-converted records; see convertedMemory
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
 
-	send sender // used only by the goroutine that has set the writing flag
+	send writerState // used only by the goroutine that has set the writing flag
 
 	mu       sync.Mutex
 	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
 	head     *Request  // the head of the request queue: the oldest request whose answer has not moved to Conn.out
 	tail     *Request
 	inFlight int
-	inline   *Request // the request whose handler is running on the reading goroutine
-	out      output   // answers in order, not yet taken by a writer
-	spare    output   // swapped with Conn.out when a writer takes the answers, so that buffers are reused
-	writing  bool     // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64    // coarse time of the last write progress; valid while a writer is active
-	unsent   int      // bytes in the output buffer or being written
-	held     int      // bytes of responses in memory: ready in the queue, in the output buffer or being written
-	hangUp   *Request // the request that closes the connection, after the answers before it are sent; nil if none does
+	inline   *Request     // the request whose handler is running on the reading goroutine
+	out      outputBuffer // answers in order, not yet taken by a writer
+	spare    outputBuffer // swapped with Conn.out when a writer takes the answers, so that buffers are reused
+	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
+	sent     int64        // coarse time of the last write progress; valid while a writer is active
+	unsent   int          // bytes in the output buffer or being written
+	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
+	hangUp   *Request     // the request that closes the connection, after the answers before it are sent; nil if none does
 	closed   bool
 }
 
@@ -139,7 +139,7 @@ func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	c.send.init(c)
 	anonymous, _ := l.auth.AnonymousPrincipal(c.address())
 	c.session.Store(&Session{Principal: anonymous, Host: c.peer.Addr(), Listener: l})
-	c.touch()
+	c.markActive()
 	c.handler = s.handler.Connect(c)
 	return c
 }
@@ -166,7 +166,7 @@ func (c *Conn) Handler() ConnHandler { return c.handler }
 // address returns the client's address without a zone.
 func (c *Conn) address() netip.Addr { return c.peer.Addr().WithZone("") }
 
-func (c *Conn) touch() { c.lastActive.Store(c.server.coarseNow.Load()) }
+func (c *Conn) markActive() { c.lastActive.Store(c.server.coarseNow.Load()) }
 
 func (c *Conn) logger() *slog.Logger {
 	return c.server.logger.With("peer", c.peer.String(), "listener", c.listener.name, "connection", c.id)
@@ -245,11 +245,11 @@ func (c *Conn) readLoop() error {
 					continue
 				}
 			}
-			if err := c.begin(frame); err != nil {
+			if err := c.dispatch(frame); err != nil {
 				return c.refuseFrame(err)
 			}
 			if c.ending.Load() {
-				return c.discard()
+				return c.discardInput()
 			}
 			c.dropLargeBuffer()
 		}
@@ -259,32 +259,32 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// fillMeasured reads more bytes with Conn.fill, and measures how fast a partially received request is arriving. The
+// fillMeasured reads more bytes with Conn.readAvailable, and measures how fast a partially received request is arriving. The
 // connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
 func (c *Conn) fillMeasured() error {
 	have := c.end - c.start
 	if have == 0 {
-		c.slowRequest.whole()
-		if err := c.fill(); err != nil {
+		c.slowRequest.markComplete()
+		if err := c.readAvailable(); err != nil {
 			return err
 		}
 		if c.hasFrame() {
-			c.touch()
+			c.markActive()
 		}
 		return nil
 	}
 	c.slowRequest.wait(c.server.coarseNow.Load())
-	if err := c.fill(); err != nil {
+	if err := c.readAvailable(); err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
-	came := c.slowRequest.came(c.server.coarseNow.Load(), c.end-c.start-have, enough)
+	came := c.slowRequest.countReceived(c.server.coarseNow.Load(), c.end-c.start-have, enough)
 	if c.hasFrame() {
-		c.slowRequest.whole()
+		c.slowRequest.markComplete()
 		came = true
 	}
 	if came {
-		c.touch()
+		c.markActive()
 	}
 	return nil
 }
@@ -297,7 +297,7 @@ func (c *Conn) refuseFrame(err error) error {
 	c.mu.Lock()
 	earlier := c.inFlight > 0
 	c.mu.Unlock()
-	if !errors.As(err, &bad) || !earlier || c.restricted() {
+	if !errors.As(err, &bad) || !earlier || c.isUnauthenticated() {
 		c.flush()
 		return err
 	}
@@ -309,19 +309,19 @@ func (c *Conn) refuseFrame(err error) error {
 		return err
 	}
 	c.hangUpAfter(r)
-	return c.discard()
+	return c.discardInput()
 }
 
-// discard reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close
+// discardInput reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close
 // the connection, so that later requests are not started.
-func (c *Conn) discard() error {
+func (c *Conn) discardInput() error {
 	if err := c.flush(); err != nil {
 		return err
 	}
 	c.dropLargeBuffer()
 	for {
 		c.start, c.end = 0, 0
-		if err := c.fill(); err != nil {
+		if err := c.readAvailable(); err != nil {
 			return err
 		}
 	}
@@ -353,7 +353,7 @@ func (c *Conn) close() {
 	for _, f := range told {
 		f()
 	}
-	c.server.forget(c)
+	c.server.removeConn(c)
 }
 
 // OnClose calls f if the connection closes before the request is answered. If the connection is closed already, OnClose

@@ -52,7 +52,7 @@ func (c *Conn) beginAuthentication() error {
 			c.authenticationFailed(ByTLS, auth.Principal{}, err)
 			return errNotAuthenticated
 		}
-		c.touch()
+		c.markActive()
 		if gate == nil {
 			return c.authenticateByCertificate(state)
 		}
@@ -60,7 +60,7 @@ func (c *Conn) beginAuthentication() error {
 	if gate == nil {
 		return c.serveAnonymously(tlsConfig != nil)
 	}
-	c.gate = auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.aside, Gone: c.isClosed})
+	c.gate = auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.isClosed})
 	if gate.Anonymous {
 		return c.serveAnonymously(true)
 	}
@@ -171,7 +171,7 @@ func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, 
 		a.Previous = c.gate.Identity().Principal
 	}
 	c.server.handler.Authenticated(c, &a)
-	if skipped, ok := c.server.options.Repeats.Say(auth.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
+	if skipped, ok := c.server.options.Repeats.Allow(auth.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
 		c.logger().Info("failed authentication", "mechanism", mechanism, "reason", reason, "repeated", skipped)
 	}
 }
@@ -200,7 +200,7 @@ func (c *Conn) Authenticated() bool { return c.gate == nil || c.gate.Open() }
 // authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the
 // frame has been handled completely.
 func (c *Conn) authenticate(frame []byte) (bool, error) {
-	served := c.gate.Serves()
+	served := c.gate.AllowsRequests()
 	if served && changesPrincipal(c.listener.auth.Gate()) && isHandshake(frame) {
 		if err := c.waitAnswered(); err != nil {
 			return false, err
@@ -239,12 +239,12 @@ func (c *Conn) askGate(frame []byte, served bool) (v auth.Verdict) {
 		c.hasProcessor = true
 		defer func() { c.hasProcessor = false; c.releaseProcessor() }()
 	}
-	return c.gate.Frame(frame)
+	return c.gate.HandleFrame(frame)
 }
 
-// aside runs slow work for the gate, such as hashing a password. It releases the processor slot during the work, so that
+// runSlowAuthWork runs slow work for the gate, such as hashing a password. It releases the processor slot during the work, so that
 // other clients can use it.
-func (c *Conn) aside(work func()) {
+func (c *Conn) runSlowAuthWork(work func()) {
 	if c.hasProcessor {
 		c.releaseProcessor()
 		defer c.acquireProcessor()
@@ -309,9 +309,9 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
-	c.server.Metrics.began(r)
+	c.server.Metrics.countStart(r)
 	r.Encoded = append(r.Encoded[:0], v.Answer...)
-	c.complete(r)
+	c.markAnswered(r)
 	return nil
 }
 

@@ -10,9 +10,9 @@ import (
 // return its pooled buffer during the wait.
 const maxPartial = 2 << 10
 
-// fill reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
+// readAvailable reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
 // connection holds no buffer while it waits.
-func (c *Conn) fill() error {
+func (c *Conn) readAvailable() error {
 	if c.start == c.end {
 		c.start, c.end = 0, 0
 	}
@@ -32,7 +32,7 @@ func (c *Conn) fill() error {
 	return nil
 }
 
-// tryRead makes one read attempt for Conn.fill. Go's network poller calls it. It returns false if the poller must wait until
+// tryRead makes one read attempt for Conn.readAvailable. Go's network poller calls it. It returns false if the poller must wait until
 // the socket is readable and then call it again.
 func (c *Conn) tryRead(fd uintptr) bool {
 	if c.buf == nil {
@@ -64,7 +64,7 @@ func (c *Conn) tryRead(fd uintptr) bool {
 	}
 }
 
-// fillPlain is like Conn.fill, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
+// fillPlain is like Conn.readAvailable, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
 // small buffer of its own.
 func (c *Conn) fillPlain() error {
 	if c.start == c.end && c.buf != nil {
@@ -111,7 +111,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 		c.largestFrame = max(c.largestFrame, 4+size)
 		return frame, nil
 	}
-	if c.restricted() {
+	if c.isUnauthenticated() {
 		return nil, c.makeSmallRoom(4 + size)
 	}
 	return nil, c.makeRoom(4 + size)
@@ -127,13 +127,13 @@ func (c *Conn) hasFrame() bool {
 	return size >= 0 && have-4 >= size
 }
 
-// restricted reports whether the client has not authenticated yet. Such a client gets no pooled buffer, but only as much
+// isUnauthenticated reports whether the client has not authenticated yet. Such a client gets no pooled buffer, but only as much
 // memory as the bytes that it sends need.
-func (c *Conn) restricted() bool { return c.gate != nil && !c.gate.Serves() }
+func (c *Conn) isUnauthenticated() bool { return c.gate != nil && !c.gate.AllowsRequests() }
 
 // getBuffer gets a buffer for the connection to read into.
 func (c *Conn) getBuffer() {
-	if c.restricted() {
+	if c.isUnauthenticated() {
 		c.buf = make([]byte, maxPartial)
 		return
 	}
@@ -177,7 +177,7 @@ func (c *Conn) requestSize(size int) error {
 
 // makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows to at most twice
 // the bytes that have arrived, or to the size of the largest earlier frame. A client therefore cannot make the broker
-// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see arrivals.
+// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see incomingMemory.
 func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return nil
@@ -195,7 +195,7 @@ func (c *Conn) makeRoom(size int) error {
 		return err
 	}
 	var bigger []byte
-	if size <= bufferSize || c.server.buffers.exhausted() {
+	if size <= bufferSize || c.server.buffers.isExhausted() {
 		bigger = make([]byte, min(size, max(2*have, smallBufferSize)))
 	} else {
 		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))

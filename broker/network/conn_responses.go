@@ -39,7 +39,7 @@ func (c *Conn) awaitRoomLocked() {
 	flushed := false
 	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeld()) && !c.closed {
 		if !flushed {
-			c.unlocked(c.handler.Flush)
+			c.callUnlocked(c.handler.Flush)
 			flushed = true
 			continue
 		}
@@ -49,12 +49,12 @@ func (c *Conn) awaitRoomLocked() {
 			continue
 		}
 		c.beginWritingLocked()
-		c.unlocked(func() { c.writeLoop() })
+		c.callUnlocked(func() { c.writeLoop() })
 	}
 }
 
-// unlocked releases mu, calls f, and locks mu again, even if f panics.
-func (c *Conn) unlocked(f func()) {
+// callUnlocked releases mu, calls f, and locks mu again, even if f panics.
+func (c *Conn) callUnlocked(f func()) {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	f()
@@ -62,21 +62,21 @@ func (c *Conn) unlocked(f func()) {
 
 // maxHeld returns how many bytes of responses the connection may hold in memory.
 func (c *Conn) maxHeld() int {
-	if c.server.buffers.exhausted() {
+	if c.server.buffers.isExhausted() {
 		return scarceUnsentMemory
 	}
 	return maxUnsentMemory
 }
 
-// complete marks r as answered. Its answer is sent after those of all earlier requests. If the handler answered in the
+// markAnswered marks r as answered. Its answer is sent after those of all earlier requests. If the handler answered in the
 // reading goroutine, that goroutine sends the answer once it has parsed everything that has arrived. Otherwise complete
 // starts a goroutine that writes.
-func (c *Conn) complete(r *Request) {
+func (c *Conn) markAnswered(r *Request) {
 	if r.intercept != nil {
 		r.intercepted()
 		return
 	}
-	held := r.held()
+	held := r.heldBytes()
 	c.mu.Lock()
 	admitted := r.admitted
 	r.admitted = 0
@@ -103,7 +103,7 @@ func (c *Conn) ReplyAll(answered []*Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range answered {
-		c.held += r.held()
+		c.held += r.heldBytes()
 		r.done = true
 		r.onClose = nil
 	}
@@ -120,7 +120,7 @@ func (c *Conn) hangUpAfter(r *Request) {
 		c.hangUp = r
 	}
 	c.mu.Unlock()
-	c.complete(r)
+	c.markAnswered(r)
 }
 
 // drainLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
@@ -129,7 +129,7 @@ func (c *Conn) drainLocked() {
 	var finished finishedRequests
 	for r := c.head; r != nil && r.done; r = c.head {
 		if c.closed || c.out.hangUp {
-			c.held -= r.held()
+			c.held -= r.heldBytes()
 			c.addConverted(-r.converted)
 			r.releaseAttachments()
 		} else {
@@ -149,12 +149,12 @@ func (c *Conn) drainLocked() {
 		r.reset()
 		requests.Put(r)
 	}
-	finished.tell(&c.server.Metrics)
+	finished.notify(&c.server.Metrics)
 	c.room.Signal()
 }
 
-// held returns how many bytes of the response are in memory. Regions of log files do not count.
-func (r *Request) held() int {
+// heldBytes returns how many bytes of the response are in memory. Regions of log files do not count.
+func (r *Request) heldBytes() int {
 	n := len(r.Encoded)
 	for i := range r.Attachments {
 		n += r.Attachments[i].To - r.Attachments[i].From
@@ -223,7 +223,7 @@ func (c *Conn) writeLoop() error {
 		}
 		taken := c.out
 		c.out = c.spare
-		c.spare = output{}
+		c.spare = outputBuffer{}
 		c.sent = c.server.coarseNow.Load()
 		c.mu.Unlock()
 
@@ -239,10 +239,10 @@ func (c *Conn) writeLoop() error {
 		c.held -= held
 		c.room.Signal()
 		c.mu.Unlock()
-		c.touch()
+		c.markActive()
 		if err == nil && hangUp {
 			if c.lingers.Load() {
-				c.linger()
+				c.closeAfterResponse()
 				return net.ErrClosed
 			}
 			err = net.ErrClosed

@@ -94,8 +94,8 @@ func (l *listenerLimit) configure(settings *Settings, listener string) {
 	}
 }
 
-// exempt reports whether the limits for the whole broker do not apply to a listener.
-func (l *connectionLimits) exempt(own *listenerLimit) bool {
+// isExempt reports whether the limits for the whole broker do not apply to a listener.
+func (l *connectionLimits) isExempt(own *listenerLimit) bool {
 	return own.interBroker && len(l.listeners) > 1
 }
 
@@ -173,7 +173,7 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	own := l.listeners[listener]
 	now := l.now()
 	delay := l.record(&own.rate, own.perSecond, now)
-	if !l.exempt(own) {
+	if !l.isExempt(own) {
 		delay = max(delay, l.record(&l.rate, l.settings.MaxConnectionCreationRate, now))
 	}
 	end := now.Add(delay)
@@ -189,7 +189,7 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 			wake.Stop()
 			continue
 		}
-		if own.count < own.max && (l.exempt(own) || l.total < l.maxConnections()) {
+		if own.count < own.max && (l.isExempt(own) || l.total < l.maxConnections()) {
 			break
 		}
 		// Read the clock again, because the wait may have been long.
@@ -245,14 +245,14 @@ func (l *connectionLimits) representedGone(listener string, client netip.Addr) {
 	l.mu.Lock()
 	l.listeners[listener].represented--
 	l.mu.Unlock()
-	l.gone(listener, client)
+	l.release(listener, client)
 }
 
 // maxConnections returns how many connections there may be in all.
 func (l *connectionLimits) maxConnections() int { return min(l.settings.MaxConnections, l.maxFiles) }
 
-// gone stops counting a connection that admit has counted.
-func (l *connectionLimits) gone(listener string, ip netip.Addr) {
+// release stops counting a connection that admit has counted.
+func (l *connectionLimits) release(listener string, ip netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.perIP[ip]--; l.perIP[ip] == 0 {
@@ -299,7 +299,7 @@ func (l *connectionLimits) record(r *connectionRate, perSecond int, now time.Tim
 	if perSecond == 0 {
 		return l.window
 	}
-	span := r.span(now, l.window, l.windows)
+	span := r.measuredSpan(now, l.window, l.windows)
 	over := (rate - float64(perSecond)) / float64(perSecond) * float64(span)
 	return time.Duration(min(over, float64(l.window)))
 }
@@ -326,11 +326,11 @@ func (r *connectionRate) record(now time.Time, window time.Duration, windows int
 	for _, c := range r.counts {
 		sum += c
 	}
-	return float64(sum) / r.span(now, window, windows).Seconds()
+	return float64(sum) / r.measuredSpan(now, window, windows).Seconds()
 }
 
-// span returns the time over which the rate is computed: all windows before the current one, and the part of the current
+// measuredSpan returns the time over which the rate is computed: all windows before the current one, and the part of the current
 // one that has passed.
-func (r *connectionRate) span(now time.Time, window time.Duration, windows int) time.Duration {
+func (r *connectionRate) measuredSpan(now time.Time, window time.Duration, windows int) time.Duration {
 	return max(time.Duration(windows-1)*window+time.Duration(now.UnixNano()%int64(window)), window)
 }

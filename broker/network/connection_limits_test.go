@@ -75,7 +75,7 @@ func TestTheAcceptorWaitsForAPlaceAndForNothingElse(t *testing.T) {
 						t.Fatal("another listener waits too")
 					}
 				}
-				l.gone("A", here)
+				l.release("A", here)
 				if v := <-admitted; v != connectionServed {
 					t.Fatal(v)
 				}
@@ -128,7 +128,7 @@ func TestConnectionsLeaveFileDescriptorsToOthers(t *testing.T) {
 		if len(admitted) != 0 {
 			t.Fatal("a connection has taken a file descriptor that is reserved")
 		}
-		l.gone("A", here)
+		l.release("A", here)
 		if v := <-admitted; v != connectionServed {
 			t.Fatal(v)
 		}
@@ -263,7 +263,7 @@ func TestRepresentedClientsLeaveConnectionsToBrokers(t *testing.T) {
 			t.Fatalf("%d: %v", i, err)
 		}
 		if err != nil {
-			l.gone("A", here)
+			l.release("A", here)
 		}
 	}
 	for _, client := range []netip.Addr{first, first, second} {

@@ -42,7 +42,7 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hashing := auth.NewTurns(1, 100)
+	hashing := auth.NewFairSemaphore(1, 100)
 	hashed, err := auth.ParsePlainUsers(map[string]string{"user_careful": hash, "user_a": "right"}, hashing)
 	if err != nil {
 		t.Fatal(err)
@@ -52,8 +52,8 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 	if code := logIn(t, addresses[0], "careful", "secret"); code != 0 {
 		t.Fatalf("error code %d for the password that has the hash", code)
 	}
-	hashing.Take(auth.Origin{})
-	defer hashing.Give()
+	hashing.Acquire(auth.Origin{})
+	defer hashing.Release()
 	waiting := runtime.GOMAXPROCS(0) + 1
 	for range waiting {
 		conn, err := net.Dial("tcp", addresses[0])

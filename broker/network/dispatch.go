@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// begin parses one frame, checks it and passes it to the handler. If it returns an error, the connection is closed after
+// dispatch parses one frame, checks it and passes it to the handler. If it returns an error, the connection is closed after
 // the answers that are ready have been sent.
-func (c *Conn) begin(frame []byte) error {
+func (c *Conn) dispatch(frame []byte) error {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
 		return badFrame("%v (key %d, version %d, correlation id %d)", err, h.Key, h.Version, h.CorrelationID)
@@ -36,21 +36,21 @@ func (c *Conn) begin(frame []byte) error {
 	if !a.OwnDecoder {
 		if err := r.decode(); err != nil {
 			c.reportFault(err)
-			r.drop()
+			r.discardUnhandled()
 			return badFrame("%s version %d from client id %q cannot be decoded: %v", a.Name, h.Version, h.ClientID, err)
 		}
 	}
 	if err := c.enqueue(r); err != nil {
-		r.drop()
+		r.discardUnhandled()
 		return err
 	}
-	c.server.Metrics.began(r)
+	c.server.Metrics.countStart(r)
 	c.handler.Handle(r)
 	return nil
 }
 
-// drop returns a request that was never passed to the handler to the pool, and releases the memory that was reserved for it.
-func (r *Request) drop() {
+// discardUnhandled returns a request that was never passed to the handler to the pool, and releases the memory that was reserved for it.
+func (r *Request) discardUnhandled() {
 	r.Conn.server.Memory.Release(r.admitted)
 	r.reset()
 	requests.Put(r)

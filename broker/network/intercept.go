@@ -22,7 +22,7 @@ func (r *Request) intercepted() {
 }
 
 // SendAnswer sends the answer that was intercepted.
-func (r *Request) SendAnswer() { r.Conn.complete(r) }
+func (r *Request) SendAnswer() { r.Conn.markAnswered(r) }
 
 // DropAnswer drops the answer that was intercepted. The caller must then give the request another answer.
 func (r *Request) DropAnswer() {

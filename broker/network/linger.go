@@ -42,19 +42,19 @@ func (c *Conn) lastAnswer(r *Request, answer []byte) {
 	if c.enqueue(r) != nil {
 		return
 	}
-	c.server.Metrics.began(r)
+	c.server.Metrics.countStart(r)
 	r.Encoded = append(r.Encoded[:0], answer...)
 	c.lingers.Store(true)
 	c.hangUpAfter(r)
 	c.flush()
 }
 
-// linger closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
+// closeAfterResponse closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
 // socket when the client has closed its side or after a second. If the socket were closed with unread bytes in it, the
 // operating system would reset the connection, and the client might never see the answer.
 //
 // The caller has set c.writing, and no goroutine writes to the connection any more.
-func (c *Conn) linger() {
+func (c *Conn) closeAfterResponse() {
 	if t, ok := c.net.(*tls.Conn); ok {
 		t.SetWriteDeadline(time.Now().Add(time.Second))
 		t.CloseWrite()

@@ -127,19 +127,19 @@ func (l *Listener) accept() {
 			return
 		case connectionRefused:
 			l.server.noteRefused(nc)
-			if skipped, ok := l.server.options.Repeats.Say(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
+			if skipped, ok := l.server.options.Repeats.Allow(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
 				l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
 					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
 			}
 			nc.Close()
 		default:
 			if l.server.tooManyFrom(nc) {
-				l.server.connections.gone(l.name, peerAddr(nc))
+				l.server.connections.release(l.name, peerAddr(nc))
 				l.server.noteRefused(nc)
 				continue
 			}
 			if l.authenticates && !l.server.unauthenticated.admit(l.server.ctx, l, peerAddr(nc)) {
-				l.server.connections.gone(l.name, peerAddr(nc))
+				l.server.connections.release(l.name, peerAddr(nc))
 				l.server.noteRefused(nc)
 				nc.Close()
 				continue
@@ -163,7 +163,7 @@ func (s *Server) serve(l *Listener, nc net.Conn) bool {
 	if s.closing {
 		s.mu.Unlock()
 		if !l.attached {
-			s.connections.gone(l.name, peerAddr(nc))
+			s.connections.release(l.name, peerAddr(nc))
 		}
 		nc.Close()
 		return false
@@ -174,7 +174,7 @@ func (s *Server) serve(l *Listener, nc net.Conn) bool {
 	s.wg.Add(1)
 	if l.authenticates {
 		// Do this under s.mu, so that no other goroutine can close the connection and remove it from the lists first.
-		s.unauthenticated.enter(c)
+		s.unauthenticated.add(c)
 	}
 	s.mu.Unlock()
 	if !l.attached {
@@ -195,8 +195,8 @@ func peerAddr(nc net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// forget removes a closed connection from the server and from all limits.
-func (s *Server) forget(c *Conn) {
+// removeConn removes a closed connection from the server and from all limits.
+func (s *Server) removeConn(c *Conn) {
 	s.mu.Lock()
 	_, known := s.conns[c]
 	delete(s.conns, c)
@@ -209,7 +209,7 @@ func (s *Server) forget(c *Conn) {
 		s.connections.representedGone(c.listener.name, c.represents)
 		return
 	}
-	s.connections.gone(c.listener.name, c.address())
+	s.connections.release(c.listener.name, c.address())
 }
 
 // closeExcess closes connections beyond max.connections, the least recently active first. Connections of the
@@ -234,11 +234,11 @@ func (s *Server) closeExcess() {
 	}
 }
 
-// tick sets the coarse clock. It counts from the start of the server, so changes of the wall clock do not matter.
-func (s *Server) tick() { s.coarseNow.Store(1 + int64(time.Since(s.started)/time.Second)) }
+// updateClock sets the coarse clock. It counts from the start of the server, so changes of the wall clock do not matter.
+func (s *Server) updateClock() { s.coarseNow.Store(1 + int64(time.Since(s.started)/time.Second)) }
 
-// sweep advances the coarse clock every second, and checks the connections every few seconds.
-func (s *Server) sweep(ctx context.Context) {
+// sweepLoop advances the coarse clock every second, and checks the connections every few seconds.
+func (s *Server) sweepLoop(ctx context.Context) {
 	defer s.wg.Done()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -247,7 +247,7 @@ func (s *Server) sweep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			s.tick()
+			s.updateClock()
 		}
 		s.sweepArrivals(s.coarseNow.Load())
 		most := s.settings.Load().ConnectionsMaxIdle

@@ -44,9 +44,9 @@ type APIMetrics struct {
 	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
 }
 
-func (m *Metrics) began(r *Request) { m.APIs[r.Key].began(r.Version) }
+func (m *Metrics) countStart(r *Request) { m.APIs[r.Key].countStart(r.Version) }
 
-func (a *APIMetrics) began(version int16) {
+func (a *APIMetrics) countStart(version int16) {
 	a.Versions[min(int(uint16(version)), versionSlots-1)].Add(1)
 }
 
@@ -88,14 +88,14 @@ func (f *finishedRequests) add(m *Metrics, r *Request, now time.Time) {
 		bucket++
 	}
 	if f.count > 0 && (f.key != int(r.Key) || f.bucket != bucket || f.countedIn != r.countedIn) {
-		f.tell(m)
+		f.notify(m)
 	}
 	f.key, f.bucket, f.countedIn = int(r.Key), bucket, r.countedIn
 	f.count++
 	f.nanos += int64(took)
 }
 
-func (f *finishedRequests) tell(m *Metrics) {
+func (f *finishedRequests) notify(m *Metrics) {
 	if f.count == 0 {
 		return
 	}

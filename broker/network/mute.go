@@ -27,10 +27,10 @@ func (c *Conn) waitMuted() error {
 		left := time.Duration(until) - time.Since(c.server.started)
 		if left <= 0 {
 			c.mutedUntil.CompareAndSwap(until, 0)
-			c.touch()
+			c.markActive()
 			return nil
 		}
-		c.touch()
+		c.markActive()
 		c.mu.Lock()
 		over := time.AfterFunc(min(left, time.Minute), func() { // mu is held, so the broadcast cannot precede Wait
 			c.mu.Lock()

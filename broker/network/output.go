@@ -16,8 +16,8 @@ const sendfileSlice = 256 << 10
 // errRegionShort means that a log file ended before the end of a region that it should contain.
 var errRegionShort = errors.New("a log file is shorter than its index says")
 
-// output is a sequence of responses waiting to be written to a socket: encoded bytes, interleaved with regions of log files.
-type output struct {
+// outputBuffer is a sequence of responses waiting to be written to a socket: encoded bytes, interleaved with regions of log files.
+type outputBuffer struct {
 	bytes     []byte
 	buffer    *buffer      // the pooled buffer that backs the slice above, or nil
 	regions   []Attachment // their At fields are positions in the slice above
@@ -26,15 +26,15 @@ type output struct {
 	hangUp    bool         // close the connection after this output has been sent
 }
 
-func (o *output) empty() bool { return o.size == 0 && !o.hangUp }
+func (o *outputBuffer) empty() bool { return o.size == 0 && !o.hangUp }
 
 // maxKeptOutput is the size up to which a connection keeps its output buffer while there are no answers. Larger outputs
 // use a pooled buffer.
 const maxKeptOutput = 4 << 10
 
 // add appends the answer of r, taking over its regions, and returns its size.
-func (o *output) add(r *Request) (size int) {
-	o.makeRoom(r.held(), &r.Conn.server.buffers)
+func (o *outputBuffer) add(r *Request) (size int) {
+	o.makeRoom(r.heldBytes(), &r.Conn.server.buffers)
 	done := 0
 	size = len(r.Encoded)
 	for i := range r.Attachments {
@@ -56,7 +56,7 @@ func (o *output) add(r *Request) (size int) {
 }
 
 // makeRoom makes room for n more bytes. Unlike growing by append, it returns the old buffers to their pools.
-func (o *output) makeRoom(n int, stock *bufferPool) {
+func (o *outputBuffer) makeRoom(n int, stock *bufferPool) {
 	need := len(o.bytes) + n
 	switch {
 	case need <= cap(o.bytes):
@@ -70,7 +70,7 @@ func (o *output) makeRoom(n int, stock *bufferPool) {
 		}
 	default:
 		var bigger []byte
-		if stock.exhausted() {
+		if stock.isExhausted() {
 			bigger = append(make([]byte, 0, max(need, len(o.bytes)*3/2)), o.bytes...)
 		} else {
 			bigger = append(GetBuffer(need)[:0], o.bytes...)
@@ -81,7 +81,7 @@ func (o *output) makeRoom(n int, stock *bufferPool) {
 }
 
 // dropBytes returns the buffer to its pool, or empties it if it is small enough to be kept.
-func (o *output) dropBytes() {
+func (o *outputBuffer) dropBytes() {
 	switch {
 	case o.buffer != nil:
 		o.buffer.put()
@@ -95,7 +95,7 @@ func (o *output) dropBytes() {
 }
 
 // release drops the output without sending it.
-func (o *output) release() {
+func (o *outputBuffer) release() {
 	for i := range o.regions {
 		o.regions[i].Region.Release()
 	}
@@ -104,7 +104,7 @@ func (o *output) release() {
 }
 
 // reset empties an output that writeTo has sent. It does not keep large buffers.
-func (o *output) reset() {
+func (o *outputBuffer) reset() {
 	clear(o.regions)
 	o.regions = o.regions[:0]
 	o.dropBytes()
@@ -115,7 +115,7 @@ func (o *output) reset() {
 }
 
 // writeTo sends the output. It releases all regions, also after an error.
-func (o *output) writeTo(c *Conn) error {
+func (o *outputBuffer) writeTo(c *Conn) error {
 	sent := 0
 	for i := range o.regions {
 		a := &o.regions[i]
@@ -134,15 +134,15 @@ func (o *output) writeTo(c *Conn) error {
 	return c.write(o.bytes[sent:], false)
 }
 
-func (o *output) releaseFrom(i int) {
+func (o *outputBuffer) releaseFrom(i int) {
 	for ; i < len(o.regions); i++ {
 		o.regions[i].Region.Release()
 	}
 }
 
-// sender is the state of a connection's writer, of which there is only one at a time. The functions for the socket's
+// writerState is the state of a connection's writer, of which there is only one at a time. The functions for the socket's
 // poller are created once, so that writing allocates nothing.
-type sender struct {
+type writerState struct {
 	conn     *Conn
 	bytesFn  func(fd uintptr) bool
 	regionFn func(fd uintptr) bool
@@ -153,7 +153,7 @@ type sender struct {
 	err      error
 }
 
-func (s *sender) init(c *Conn) {
+func (s *writerState) init(c *Conn) {
 	s.conn = c
 	s.bytesFn, s.regionFn = s.tryBytes, s.tryRegion
 }
@@ -170,7 +170,7 @@ func (c *Conn) write(b []byte, more bool) error {
 				return err
 			}
 			b = b[bufferSize:]
-			c.progressed()
+			c.noteWriteProgress()
 		}
 		_, err := c.net.Write(b)
 		return err
@@ -187,7 +187,7 @@ func (c *Conn) write(b []byte, more bool) error {
 
 // tryBytes sends as many bytes as the socket accepts. It returns false if Go's network poller must wait until the socket is
 // writable again.
-func (s *sender) tryBytes(fd uintptr) bool {
+func (s *writerState) tryBytes(fd uintptr) bool {
 	for len(s.bytes) > 0 {
 		n, err := sendMore(int(fd), s.bytes)
 		switch err {
@@ -195,7 +195,7 @@ func (s *sender) tryBytes(fd uintptr) bool {
 			s.bytes = s.bytes[n:]
 		case syscall.EINTR:
 		case syscall.EAGAIN:
-			s.conn.progressed()
+			s.conn.noteWriteProgress()
 			return false
 		default:
 			s.err = err
@@ -226,13 +226,13 @@ func (c *Conn) writeRegion(region *log.Region) error {
 }
 
 // tryRegion is like tryBytes, but sends a region of a log file.
-func (s *sender) tryRegion(fd uintptr) bool {
+func (s *writerState) tryRegion(fd uintptr) bool {
 	for s.left > 0 {
 		n, err := sendFile(int(fd), s.src, &s.pos, min(s.left, sendfileSlice))
 		switch {
 		case err == syscall.EINTR:
 		case err == syscall.EAGAIN:
-			s.conn.progressed()
+			s.conn.noteWriteProgress()
 			return false
 		case err != nil:
 			s.err = err
@@ -263,7 +263,7 @@ func (c *Conn) copyRegion(region *log.Region) error {
 		if _, err := c.net.Write(buf[:n]); err != nil {
 			return err
 		}
-		c.progressed()
+		c.noteWriteProgress()
 		at += int64(n)
 	}
 	return nil

@@ -14,7 +14,7 @@ func (s *Server) ReportFault(err error, attributes ...any) {
 		return
 	}
 	s.Metrics.Panics.Add(1)
-	if skipped, ok := s.options.Repeats.Say("", "panic", f.Function, time.Now()); ok {
+	if skipped, ok := s.options.Repeats.Allow("", "panic", f.Function, time.Now()); ok {
 		s.logger.With(attributes...).Error("internal error (panic)", "err", f, "stack", f.Stack, "repeated", skipped)
 	}
 }

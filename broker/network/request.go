@@ -39,7 +39,7 @@ type Request struct {
 	Attachments []Attachment
 	Scratch     []byte // holds the bytes of attachments that are not regions of log files
 
-	Budget // the cost of the response so far; see Charge
+	ResponseBudget // the cost of the response so far; see Charge
 
 	// onClose, if set, is called when the connection closes before the answer, with no
 	// lock held; it runs at most once. Guarded by conn.mu.
@@ -101,13 +101,13 @@ func (r *Request) ReplyEncoded() {
 		size += r.Attachments[i].Size()
 	}
 	binary.BigEndian.PutUint32(r.Encoded, uint32(size))
-	r.Conn.complete(r)
+	r.Conn.markAnswered(r)
 }
 
 // ReplyNothing ends a request that has no answer, a produce with acks=0.
 func (r *Request) ReplyNothing() {
 	r.Encoded = r.Encoded[:0]
-	r.Conn.complete(r)
+	r.Conn.markAnswered(r)
 }
 
 // HangUp ends the request by closing its connection, as Kafka does for errors that no response can carry.
@@ -122,7 +122,7 @@ func (r *Request) HangUp(reason error) {
 
 // CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it answers.
 func (r *Request) CountIn(m *APIMetrics) {
-	m.began(r.Version)
+	m.countStart(r.Version)
 	r.countedIn = m
 }
 

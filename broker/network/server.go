@@ -20,7 +20,7 @@ type Options struct {
 	Handler  Handler
 	Settings Settings
 	Logger   *slog.Logger // nil: discards
-	Repeats  Repeats      // rate-limits repeated log lines; if nil, every line is written
+	Repeats  LogLimiter   // rate-limits repeated log lines; if nil, every line is written
 	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
 	// never waits for memory while it is received. The key has not been validated yet. The function may be nil.
 	IsBetweenNodes func(s *Session, key int16) bool
@@ -52,11 +52,11 @@ type ListenerSettings struct {
 	MaxConnectionCreationRate int // listener.name.<l>.max.connection.creation.rate
 }
 
-// Repeats rate-limits log lines that are repeated many times.
-type Repeats interface {
-	// Say reports whether to write the line now, and how many such lines were suppressed since the last one. The argument
+// LogLimiter rate-limits log lines that are repeated many times.
+type LogLimiter interface {
+	// Allow reports whether to write the line now, and how many such lines were suppressed since the last one. The argument
 	// client identifies the client that caused the line; it is empty if that is not known.
-	Say(client, kind, detail string, now time.Time) (skipped int64, ok bool)
+	Allow(client, kind, detail string, now time.Time) (skipped int64, ok bool)
 }
 
 // Server is a running socket server.
@@ -83,12 +83,12 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
-	arrivals        *arrivals
-	clients         clients
+	arrivals        *incomingMemory
+	clients         clientTable
 	converted       convertedMemory
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
-	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.tick
+	coarseNow       atomic.Int64 // a coarse clock that counts seconds since the start; see Server.updateClock
 	authTimeout     atomic.Int64 // the timeout for authentication, in nanoseconds; only tests change it
 	timeEach        atomic.Bool  // see TimeEachRequest
 
@@ -104,7 +104,7 @@ type Server struct {
 func New(o Options) *Server {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Repeats == nil {
-		o.Repeats = everyLine{}
+		o.Repeats = noLogLimit{}
 	}
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
 	o.RateWindow = cmp.Or(o.RateWindow, time.Second)
@@ -113,7 +113,7 @@ func New(o Options) *Server {
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
 		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
-		arrivals: newArrivals(processLimit), clients: clients{of: map[clientKey]*clientMemory{}},
+		arrivals: newArrivals(processLimit), clients: clientTable{of: map[clientKey]*clientMemory{}},
 	}
 	s.converted.limit = s.Memory.limit / 2
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -137,9 +137,9 @@ func connectionFiles(limit uint64, reserved int) int {
 	return max(files-reserved, files/4, 1)
 }
 
-type everyLine struct{}
+type noLogLimit struct{}
 
-func (everyLine) Say(_, _, _ string, _ time.Time) (int64, bool) { return 0, true }
+func (noLogLimit) Allow(_, _, _ string, _ time.Time) (int64, bool) { return 0, true }
 
 // Configure applies changed settings, and closes connections that exceed the new limits.
 func (s *Server) Configure(settings Settings) {
@@ -159,7 +159,7 @@ func (s *Server) Serve() {
 		defer s.wg.Done()
 		s.Timers.run(s.ctx.Done())
 	}()
-	go s.sweep(s.ctx)
+	go s.sweepLoop(s.ctx)
 	for _, l := range s.listeners {
 		s.wg.Add(1)
 		go l.accept()

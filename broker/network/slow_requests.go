@@ -39,9 +39,9 @@ func (p *slowRequest) wait(now int64) {
 	p.since.Store(p.start)
 }
 
-// came counts n bytes that have arrived. It reports whether the current window now has enough bytes, in which case a new
+// countReceived counts n bytes that have arrived. It reports whether the current window now has enough bytes, in which case a new
 // window begins.
-func (p *slowRequest) came(now int64, n, enough int) bool {
+func (p *slowRequest) countReceived(now int64, n, enough int) bool {
 	p.since.Store(0)
 	p.left = now
 	p.bytes += n
@@ -52,8 +52,8 @@ func (p *slowRequest) came(now int64, n, enough int) bool {
 	return true
 }
 
-// whole marks that the request has arrived completely.
-func (p *slowRequest) whole() { p.start = 0 }
+// markComplete marks that the request has arrived completely.
+func (p *slowRequest) markComplete() { p.start = 0 }
 
 // tooSlow reports whether a window has passed in which too little has arrived.
 func (p *slowRequest) tooSlow(now int64) bool {
@@ -105,10 +105,10 @@ func (c *Conn) stalledFor(now int64) int64 {
 	return now - c.sent
 }
 
-// progressed records that the client has read some of what is being sent.
-func (c *Conn) progressed() {
+// noteWriteProgress records that the client has read some of what is being sent.
+func (c *Conn) noteWriteProgress() {
 	c.mu.Lock()
 	c.sent = c.server.coarseNow.Load()
 	c.mu.Unlock()
-	c.touch() // a client that reads slowly is not idle
+	c.markActive() // a client that reads slowly is not idle
 }

@@ -20,7 +20,7 @@ func TestThePaceOfARequest(t *testing.T) {
 			if p.tooSlow(now) {
 				t.Fatalf("too early, at %d", now)
 			}
-			if p.came(now+1, 1, enough) {
+			if p.countReceived(now+1, 1, enough) {
 				t.Fatal("that is not enough")
 			}
 		}
@@ -36,13 +36,13 @@ func TestThePaceOfARequest(t *testing.T) {
 			if p.tooSlow(now + 10) {
 				t.Fatalf("closed after %d seconds", now-1000)
 			}
-			p.came(now+10, 10_240, enough)
+			p.countReceived(now+10, 10_240, enough)
 		}
 	})
 	t.Run("half a minute of nothing, then the rest at once", func(t *testing.T) {
 		var p slowRequest
 		p.wait(1000)
-		p.came(1045, enough, enough)
+		p.countReceived(1045, enough, enough)
 		p.wait(1045)
 		if p.tooSlow(1100) {
 			t.Error("closed")
@@ -51,7 +51,7 @@ func TestThePaceOfARequest(t *testing.T) {
 	t.Run("the broker does not read for an hour", func(t *testing.T) {
 		var p slowRequest
 		p.wait(1000)
-		p.came(1010, 100, enough)
+		p.countReceived(1010, 100, enough)
 		if p.tooSlow(5000) {
 			t.Error("closed while nobody waits")
 		}
@@ -66,8 +66,8 @@ func TestThePaceOfARequest(t *testing.T) {
 	t.Run("every request has a minute of its own", func(t *testing.T) {
 		var p slowRequest
 		p.wait(1000)
-		p.came(1050, 10, enough)
-		p.whole()
+		p.countReceived(1050, 10, enough)
+		p.markComplete()
 		p.wait(1050)
 		if p.tooSlow(1109) {
 			t.Error("closed for the one before")

@@ -75,7 +75,7 @@ func (t Testing) Waiting() (requests, answers int) {
 }
 
 // Processors returns how many of the CPU slots for unauthenticated clients are in use.
-func (t Testing) Processors() int { return t.s.unauthenticated.processors.Taken() }
+func (t Testing) Processors() int { return t.s.unauthenticated.processors.InUse() }
 
 // HoldMemory takes all the memory that requests may have until release is called.
 func (t Testing) HoldMemory() (release func()) {

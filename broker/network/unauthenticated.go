@@ -26,15 +26,15 @@ type unauthenticatedClients struct {
 	now    func() time.Time
 	// processors is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
 	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
-	processors *auth.Turns
+	processors *auth.FairSemaphore
 
 	shed    atomic.Int64 // connections closed to make room for others
 	refused atomic.Int64 // connections closed right after they were accepted
 
 	mu        sync.Mutex
-	listeners map[*Listener]*list.List  // the connections of each listener (*Conn), oldest first
-	addresses map[netip.Addr]*list.List // the same connections by IP network (auth.NetworkOf)
-	memory    limit.Places[netip.Addr]  // bytes of incomplete frames per IP network
+	listeners map[*Listener]*list.List    // the connections of each listener (*Conn), oldest first
+	addresses map[netip.Addr]*list.List   // the same connections by IP network (auth.NetworkOf)
+	memory    limit.FairShare[netip.Addr] // bytes of incomplete frames per IP network
 }
 
 // unauthenticatedLimits are a server's limits on unauthenticated clients. Only tests change them.
@@ -48,7 +48,7 @@ type unauthenticatedLimits struct {
 const authTimeout = 10 * time.Second
 
 func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
-	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, processors: auth.NewTurns(concurrency, math.MaxInt),
+	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, processors: auth.NewFairSemaphore(concurrency, math.MaxInt),
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }
 
@@ -109,8 +109,8 @@ func (u *unauthenticatedClients) close(c *Conn) {
 	c.close()
 }
 
-// enter adds a connection that has not authenticated yet.
-func (u *unauthenticatedClients) enter(c *Conn) {
+// add adds a connection that has not authenticated yet.
+func (u *unauthenticatedClients) add(c *Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	c.waiting.since = u.now()
@@ -178,7 +178,7 @@ func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
 	ip = auth.NetworkOf(ip)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.memory.Most = int(u.limits.bytes / 2)
+	u.memory.Max = int(u.limits.bytes / 2)
 	if !u.memory.HasRoom(ip, n) {
 		return false
 	}
@@ -195,15 +195,15 @@ func (u *unauthenticatedClients) giveMemory(ip netip.Addr, n int) {
 func (u *unauthenticatedClients) heldMemory() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return int64(u.memory.Taken())
+	return int64(u.memory.Len())
 }
 
 // acquireProcessor waits for one of the slots that limit CPU use by unauthenticated clients.
 func (c *Conn) acquireProcessor() {
-	c.server.unauthenticated.processors.Take(auth.Origin{Listener: c.listener.name, Address: c.address()})
+	c.server.unauthenticated.processors.Acquire(auth.Origin{Listener: c.listener.name, Address: c.address()})
 }
 
-func (c *Conn) releaseProcessor() { c.server.unauthenticated.processors.Give() }
+func (c *Conn) releaseProcessor() { c.server.unauthenticated.processors.Release() }
 
 // handshakeConn is the socket underneath a TLS connection. During the handshake it releases the processor slot while it
 // waits for bytes from the client.

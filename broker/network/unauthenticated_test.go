@@ -17,7 +17,7 @@ func waiting(u *unauthenticatedClients, l *Listener, ip string) *Conn {
 		peer: netip.AddrPortFrom(netip.MustParseAddr(ip), 1)}
 	c.net, _ = net.Pipe()
 	c.room.L = &c.mu
-	u.enter(c)
+	u.add(c)
 	return c
 }
 
@@ -88,7 +88,7 @@ func TestAClosedSocketWithUnreadBytesLosesNoAnswer(t *testing.T) {
 		return n == 10_000
 	})
 	server.Write([]byte("the answer"))
-	c.linger()
+	c.closeAfterResponse()
 	client.Write(make([]byte, 100))
 	buf := make([]byte, 100)
 	if n, err := client.Read(buf); err != nil || string(buf[:n]) != "the answer" {
@@ -114,7 +114,7 @@ func TestAddressesOfOneNetworkShareTheirConnections(t *testing.T) {
 	u.limits.connectionsPerIP = 2
 	l := &Listener{name: "A", authenticates: true}
 	for _, address := range []string{"[2001:db8::1]:1", "[2001:db8::2]:1"} {
-		u.enter(&Conn{listener: l, peer: netip.MustParseAddrPort(address)})
+		u.add(&Conn{listener: l, peer: netip.MustParseAddrPort(address)})
 	}
 	if u.admit(t.Context(), l, netip.MustParseAddr("2001:db8::3")) {
 		t.Error("a third address of the network is let in")

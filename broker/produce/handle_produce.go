@@ -18,9 +18,9 @@ import (
 
 // produce is one Produce request, from decoding to its response.
 //
-// The request either joins the connection's current [run] of requests that are appended together, or [produce.begin] appends
+// The request either joins the connection's current [run] of requests that are appended together, or [produce.appendAll] appends
 // its records at once. If a partition cannot be acknowledged yet, [produce.wait] parks the request. The response is then
-// sent by the last acknowledgement ([produce.done]) or by the timeout ([produce.expire]), whichever comes first. A produce
+// sent by the last acknowledgement ([produce.done]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
 // value goes back to the pool only if its request was never parked.
 type produce struct {
 	h    *Handlers
@@ -69,12 +69,12 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		r.HangUp(err)
 		return
 	}
-	request.Use(r, quota.Produce, float64(len(r.Body)))
+	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)))
 	if p.c.joinRun(p) {
 		return
 	}
 	p.c.Flush()
-	p.begin()
+	p.appendAll()
 }
 
 func (p *produce) release() {
@@ -87,10 +87,10 @@ func (p *produce) release() {
 	produces.Put(p)
 }
 
-// begin appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
-func (p *produce) begin() {
+// appendAll appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
+func (p *produce) appendAll() {
 	image := p.h.Image()
-	unreadable := p.unreadable()
+	unreadable := p.checkBatchHeaders()
 	if unreadable == nil && p.r.Version >= 3 && p.r.Version < 7 {
 		unreadable = p.unknownCodec(image)
 	}
@@ -121,7 +121,7 @@ func (p *produce) begin() {
 			}
 			if err != nil {
 				p.fail(out, err, len(asked.Partitions[i].Records))
-				p.c.target = target{} // the partition may no longer be on this broker
+				p.c.target = cachedPartition{} // the partition may no longer be on this broker
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func (p *produce) begin() {
 		return
 	}
 	if len(p.waits) == 0 {
-		p.answer()
+		p.reply()
 		return
 	}
 	p.wait()
@@ -157,10 +157,10 @@ func (p *produce) topic(image *metadata.Image, asked *protocol.ProduceTopic) (to
 	return nil, name, id, protocol.ErrUnknownTopicOrPartition
 }
 
-// unreadable returns the error for the whole request if the records of some partition do not begin with a batch. Apache
+// checkBatchHeaders returns the error for the whole request if the records of some partition do not begin with a batch. Apache
 // finds this error when it searches the request for transactional batches, before it looks at single partitions, and so
 // fails the whole request.
-func (p *produce) unreadable() error {
+func (p *produce) checkBatchHeaders() error {
 	for t := range p.req.Topics {
 		for i := range p.req.Topics[t].Partitions {
 			asked := &p.req.Topics[t].Partitions[i]
@@ -251,7 +251,7 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 				keepPlace(partition, asked.Records)
 			}
 			p.h.Metrics.CountProduces(partition, 1)
-			return p.appended(partition, nil, err, out)
+			return p.onAppended(partition, nil, err, out)
 		}
 	}
 	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version}
@@ -273,12 +273,12 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		p.h.Metrics.BytesIn.Add(int64(info.Size))
 		p.h.Metrics.MessagesIn.Add(int64(info.RecordCount))
 	}
-	return p.appended(partition, &info, err, out)
+	return p.onAppended(partition, &info, err, out)
 }
 
-// appended fills in a partition's answer after an append. If the append failed, it returns the error, which the caller
+// onAppended fills in a partition's answer after an append. If the append failed, it returns the error, which the caller
 // puts into the answer.
-func (p *produce) appended(partition *replication.Partition, info *log.AppendInfo, err error, out *protocol.ProduceResponsePartition) error {
+func (p *produce) onAppended(partition *replication.Partition, info *log.AppendInfo, err error, out *protocol.ProduceResponsePartition) error {
 	if err != nil {
 		p.h.Metrics.CountFailedProduce(partition, err)
 		if l, logErr := partition.Log(); logErr == nil && refusedByLog(err) {
@@ -315,7 +315,7 @@ func (p *produce) fail(out *protocol.ProduceResponsePartition, err error, size i
 	}
 	p.h.Sockets.ReportFault(err, "api", "Produce", "clientId", p.r.ClientID)
 	if level, ok := request.LogLevelOf(out.ErrorCode); ok {
-		p.h.Logger.Log(p.h.Done, level, "produce failed", "partition", out.Index, "clientId", p.r.ClientID, "err", err)
+		p.h.Logger.Log(p.h.Ctx, level, "produce failed", "partition", out.Index, "clientId", p.r.ClientID, "err", err)
 	}
 	var invalid *protocol.InvalidRecordsError
 	if errors.As(err, &invalid) {
@@ -343,8 +343,8 @@ func refusedByLog(err error) bool {
 	return !errors.As(err, &shape)
 }
 
-// answer sends the response to a request that does not wait.
-func (p *produce) answer() {
+// reply sends the response to a request that does not wait.
+func (p *produce) reply() {
 	r := p.r
 	p.encode()
 	r.ReplyEncoded()
@@ -378,7 +378,7 @@ func (p *produce) wait() {
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
 	p.left.Store(int32(len(p.waits)) + 1)
-	p.h.Sockets.Timers.Start(&p.expired, time.Now().Add(timeout), p.expire)
+	p.h.Sockets.Timers.Start(&p.expired, time.Now().Add(timeout), p.onTimeout)
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp
@@ -388,7 +388,7 @@ func (p *produce) wait() {
 }
 
 // done is called once for each acknowledgement, and once more by produce.wait after it has registered all callbacks. The
-// last call sends the response, unless produce.expire has already sent it.
+// last call sends the response, unless produce.onTimeout has already sent it.
 func (p *produce) done(index int, err error) {
 	if err != nil {
 		p.mu.Lock()
@@ -411,9 +411,9 @@ func (p *produce) done(index int, err error) {
 	}
 }
 
-// expire sends the response when the timeout has passed. Partitions without an acknowledgement get REQUEST_TIMED_OUT.
+// onTimeout sends the response when the timeout has passed. Partitions without an acknowledgement get REQUEST_TIMED_OUT.
 // Their records stay in the log and may be committed later.
-func (p *produce) expire() {
+func (p *produce) onTimeout() {
 	p.mu.Lock()
 	if p.ended {
 		p.mu.Unlock()

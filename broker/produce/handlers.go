@@ -41,7 +41,7 @@ type Connection struct {
 	h      *Handlers
 	conn   *network.Conn
 	run    *run // requests to append together, or nil
-	target target
+	target cachedPartition
 }
 
 // Connect returns the state of a new connection.

@@ -69,7 +69,7 @@ func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
 		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[int32]bool) error { clear(ids); return registryErr },
 	})
 	image, topic, conn := metadata.EmptyImage(), &metadata.Topic{Name: "t"}, idleConn(t)
-	c := &Connection{h: h, target: target{version: image.Version(), topic: topic, checks: schemaChecks{values: true}, partition: replicas.Get("t", 0)}}
+	c := &Connection{h: h, target: cachedPartition{version: image.Version(), topic: topic, checks: schemaChecks{values: true}, partition: replicas.Get("t", 0)}}
 	for i, step := range []struct {
 		sequence       int32
 		registry, want error

@@ -33,10 +33,10 @@ const maxRun = 64
 
 var runs = sync.Pool{New: func() any { return new(run) }}
 
-// target caches the partition to which a connection last produced. Most connections use few partitions, and the metadata
+// cachedPartition caches the partition to which a connection last produced. Most connections use few partitions, and the metadata
 // rarely changes. The cache holds only the version of the metadata image: with a pointer, an idle connection would keep an
 // old image in memory.
-type target struct {
+type cachedPartition struct {
 	version   int64 // the version of the metadata image in which the topic was found
 	topic     *metadata.Topic
 	checks    schemaChecks // the topic's schema validation settings
@@ -45,12 +45,12 @@ type target struct {
 }
 
 // isOf reports whether the cached topic comes from this image.
-func (t *target) isOf(image *metadata.Image) bool {
+func (t *cachedPartition) isOf(image *metadata.Image) bool {
 	return t.topic != nil && t.version == image.Version()
 }
 
 // topicOf returns the topic that the request names by name, or by id from v13 on; nil if it does not exist.
-func (t *target) topicOf(image *metadata.Image, version int16, asked *protocol.ProduceTopic) *metadata.Topic {
+func (t *cachedPartition) topicOf(image *metadata.Image, version int16, asked *protocol.ProduceTopic) *metadata.Topic {
 	if version >= 13 {
 		if t.isOf(image) && t.topic.ID == asked.ID {
 			return t.topic
@@ -65,7 +65,7 @@ func (t *target) topicOf(image *metadata.Image, version int16, asked *protocol.P
 
 // partitionOf returns a partition of a topic, or nil if this broker does not host it. If it finds the partition, it also
 // updates the cache, so t.checks then holds the topic's settings.
-func (t *target) partitionOf(h *Handlers, image *metadata.Image, topic *metadata.Topic, index int32) *replication.Partition {
+func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic *metadata.Topic, index int32) *replication.Partition {
 	if t.isOf(image) && t.topic == topic && t.index == index {
 		return t.partition
 	}
@@ -74,7 +74,7 @@ func (t *target) partitionOf(h *Handlers, image *metadata.Image, topic *metadata
 		return nil
 	}
 	if !t.isOf(image) || t.topic != topic {
-		*t = target{version: image.Version(), topic: topic, checks: h.schemaChecksOf(image, topic.Name)}
+		*t = cachedPartition{version: image.Version(), topic: topic, checks: h.schemaChecksOf(image, topic.Name)}
 	}
 	t.index, t.partition = index, partition
 	return partition
@@ -97,13 +97,13 @@ func (c *Connection) joinRun(p *produce) bool {
 		return false // the throttle time of one answer may delay the next request
 	}
 	if h.ACLs != nil && h.Logger.Enabled(context.Background(), slog.LevelDebug) {
-		return false // each authorization must be logged, which only produce.begin does
+		return false // each authorization must be logged, which only produce.appendAll does
 	}
 	image := h.Image()
 	asked := &p.req.Topics[0]
 	topic := c.target.topicOf(image, r.Version, asked)
 	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Refused() {
-		return false // produce.begin reports denials, including those of an ACL dry run
+		return false // produce.appendAll reports denials, including those of an ACL dry run
 	}
 	records := asked.Partitions[0].Records
 	if records == nil || protocol.MayBeTransactional(records) || protocol.CheckFirstBatch(records) != nil {
@@ -143,9 +143,9 @@ func (c *Connection) Flush() {
 	for i, p := range run.produces {
 		a := &run.group[i]
 		out := &p.resp.Partitions[0]
-		if err := p.appended(run.partition, &a.Info, a.Err, out); err != nil {
+		if err := p.onAppended(run.partition, &a.Info, a.Err, out); err != nil {
 			p.fail(out, err, len(a.Records))
-			c.target = target{} // the partition may no longer be on this broker
+			c.target = cachedPartition{} // the partition may no longer be on this broker
 		} else if !a.Info.Duplicate {
 			bytes, records = bytes+a.Info.Size, records+a.Info.RecordCount
 		}

@@ -93,7 +93,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 			}
 		}
 		if len(part.unknown) > 0 {
-			return part.refusal(subject, records, limits)
+			return part.unknownSchemaError(subject, records, limits)
 		}
 	}
 	return nil
@@ -120,9 +120,9 @@ func (p *produce) removeKnown(subject string, ids map[int32]bool) error {
 	return p.h.removeKnownSchemas(ctx, subject, ids)
 }
 
-// refusal returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
+// unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
 // was not queried and the other ids are unchecked. The error then lists only the records without an id.
-func (part *checkedPart) refusal(subject string, records []byte, limits *log.Config) error {
+func (part *checkedPart) unknownSchemaError(subject string, records []byte, limits *log.Config) error {
 	refused := &protocol.InvalidRecordsError{}
 	index := int32(-1)
 	err := walkAll(records, limits, func(r *protocol.Record) error {

@@ -52,7 +52,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 			}
 			producer = this
 			v := verifiedPartition{asked: asked, place: first + i, partition: protocol.TopicPartition{Topic: topic.Name, Partition: asked.Index}}
-			v.begin(p.h.Replicas.Get(topic.Name, asked.Index), this, h.BaseSequence)
+			v.startVerification(p.h.Replicas.Get(topic.Name, asked.Index), this, h.BaseSequence)
 			p.verified = append(p.verified, v)
 			if v.err == nil && !v.isOpen {
 				unopened = append(unopened, v.partition)
@@ -65,10 +65,10 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 	return nil
 }
 
-// begin starts the verification in the partition's log. If this broker does not lead the partition, begin records an error
+// startVerification starts the verification in the partition's log. If this broker does not lead the partition, begin records an error
 // so that the batch is refused. Without that error, a broker that became leader just before the append would append the
 // batch unverified.
-func (v *verifiedPartition) begin(hosted *replication.Partition, producer txn.Producer, sequence int32) {
+func (v *verifiedPartition) startVerification(hosted *replication.Partition, producer txn.Producer, sequence int32) {
 	if hosted == nil {
 		v.err = protocol.ErrNotLeaderOrFollower
 		return

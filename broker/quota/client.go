@@ -16,10 +16,10 @@ type Client struct {
 	limits   *Limits
 	user     string
 	clientID string
-	found    [kindCount]found
+	found    [kindCount]cachedSensor
 }
 
-type found struct {
+type cachedSensor struct {
 	sensor *sensor
 	bound  float64
 	known  bool
@@ -36,27 +36,27 @@ func (c *Client) find(m *Manager, kind Kind, user, clientID string, now time.Tim
 	defer c.mu.Unlock()
 	if c.limits != l || c.user != user || c.clientID != clientID {
 		c.limits, c.user, c.clientID = l, user, clientID
-		c.found = [kindCount]found{}
+		c.found = [kindCount]cachedSensor{}
 	}
 	f := &c.found[kind]
 	if !f.known {
 		f.known = true
 		if bound, shared, ok := l.Find(kind, user, clientID); ok {
-			f.bound, f.sensor = bound, m.sensorOf(sensorKey{kind: kind, entity: shared}, owner{user, c.Address}, now)
+			f.bound, f.sensor = bound, m.sensorOf(sensorKey{kind: kind, entity: shared}, sensorOwner{user, c.Address}, now)
 		}
 	}
 	return f.sensor, f.bound
 }
 
-// forget drops a sensor that the manager has removed.
-func (c *Client) forget(kind Kind) {
+// dropSensor drops a sensor that the manager has removed.
+func (c *Client) dropSensor(kind Kind) {
 	c.mu.Lock()
-	c.found[kind] = found{}
+	c.found[kind] = cachedSensor{}
 	c.mu.Unlock()
 }
 
-// locked returns the client's sensor with its lock held, nil if it has no quota.
-func (c *Client) locked(m *Manager, kind Kind, user, clientID string, now time.Time) *sensor {
+// lockSensor returns the client's sensor with its lock held, nil if it has no quota.
+func (c *Client) lockSensor(m *Manager, kind Kind, user, clientID string, now time.Time) *sensor {
 	for {
 		s, bound := c.find(m, kind, user, clientID, now)
 		if s == nil {
@@ -64,11 +64,11 @@ func (c *Client) locked(m *Manager, kind Kind, user, clientID string, now time.T
 		}
 		s.mu.Lock()
 		if !s.dead {
-			s.bound, s.lastMs = bound, m.ms(now)
+			s.bound, s.lastMs = bound, m.elapsedMs(now)
 			return s
 		}
 		s.mu.Unlock()
-		c.forget(kind)
+		c.dropSensor(kind)
 	}
 }
 
@@ -76,66 +76,66 @@ func (c *Client) locked(m *Manager, kind Kind, user, clientID string, now time.T
 // the kind Request, that time is at most one quota window. ControllerMutation uses a token bucket, and Record spends the
 // tokens even if the balance is already negative (the client is "in debt"), whereas [Client.Admit] refuses.
 func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
-	s := c.locked(m, kind, user, clientID, now)
+	s := c.lockSensor(m, kind, user, clientID, now)
 	if s == nil {
 		return 0
 	}
 	defer s.mu.Unlock()
 	if kind == ControllerMutation {
 		s.spend(m, amount, now)
-		return s.waits(s.bucket.throttle(s.bound))
+		return s.recordThrottle(s.bucket.throttleMs(s.bound))
 	}
-	nowMs := m.ms(now)
+	nowMs := m.elapsedMs(now)
 	s.window.record(nowMs, amount)
-	ms := s.window.throttle(nowMs, s.bound)
+	ms := s.window.throttleMs(nowMs, s.bound)
 	if kind == Request {
 		ms = min(ms, s.window.sizeMs)
 	}
-	return s.waits(ms)
+	return s.recordThrottle(ms)
 }
 
 // Take is like Record, but counts nothing if the client must be throttled. Fetch uses it: a fetch that exceeds the quota
 // gets an empty response, so its bytes must not be counted.
 func (c *Client) Take(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
-	s := c.locked(m, kind, user, clientID, now)
+	s := c.lockSensor(m, kind, user, clientID, now)
 	if s == nil {
 		return 0
 	}
 	defer s.mu.Unlock()
-	nowMs := m.ms(now)
+	nowMs := m.elapsedMs(now)
 	s.window.record(nowMs, amount)
-	ms := s.window.throttle(nowMs, s.bound)
+	ms := s.window.throttleMs(nowMs, s.bound)
 	if ms > 0 {
 		s.window.record(nowMs, -amount)
 	}
-	return s.waits(ms)
+	return s.recordThrottle(ms)
 }
 
 // Admit spends amount of ControllerMutation if the client is not in debt. If it is, Admit reports false and returns the
 // time until the debt is paid.
 func (c *Client) Admit(m *Manager, user, clientID string, amount float64, now time.Time) (time.Duration, bool) {
-	s := c.locked(m, ControllerMutation, user, clientID, now)
+	s := c.lockSensor(m, ControllerMutation, user, clientID, now)
 	if s == nil {
 		return 0, true
 	}
 	defer s.mu.Unlock()
 	s.spend(m, 0, now)
 	if s.bucket.tokens < 0 {
-		return s.waits(s.bucket.throttle(s.bound)), false
+		return s.recordThrottle(s.bucket.throttleMs(s.bound)), false
 	}
 	s.spend(m, amount, now)
-	return s.waits(s.bucket.throttle(s.bound)), true
+	return s.recordThrottle(s.bucket.throttleMs(s.bound)), true
 }
 
 func (s *sensor) spend(m *Manager, amount float64, now time.Time) {
 	burst := float64(m.opts.ControllerWindows) * m.opts.ControllerWindowSize.Seconds() * s.bound
-	s.bucket.refill(m.ms(now), s.bound, burst)
+	s.bucket.refill(m.elapsedMs(now), s.bound, burst)
 	s.bucket.tokens = min(burst, s.bucket.tokens-amount)
 }
 
-// Most returns how many bytes one fetch response may carry: as much as the quota allows in a whole window. It reports
+// MaxFetchBytes returns how many bytes one fetch response may carry: as much as the quota allows in a whole window. It reports
 // false if there is no quota.
-func (c *Client) Most(m *Manager, user, clientID string, now time.Time) (int64, bool) {
+func (c *Client) MaxFetchBytes(m *Manager, user, clientID string, now time.Time) (int64, bool) {
 	s, bound := c.find(m, Fetch, user, clientID, now)
 	if s == nil {
 		return 0, false

@@ -39,18 +39,18 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  limit.Places[owner] // limits the sensors per client, except overflow sensors (see standsForOthers)
-	lookMs  int64               // the earliest time for the next search for idle sensors
+	places  limit.FairShare[sensorOwner] // limits the sensors per client, except overflow sensors (see standsForOthers)
+	lookMs  int64                        // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
 	kind   Kind
 	entity metadata.QuotaEntity
-	others owner // for an overflow sensor, the client whose surplus ids share it; else zero
+	others sensorOwner // for an overflow sensor, the client whose surplus ids share it; else zero
 }
 
-// owner is the client that a sensor is charged to in Manager.places.
-type owner struct {
+// sensorOwner is the client that a sensor is charged to in Manager.places.
+type sensorOwner struct {
 	user    string
 	address netip.Addr // the client's IP network; see auth.NetworkOf
 }
@@ -58,11 +58,11 @@ type owner struct {
 // sensor measures one kind of use, for all clients that share the quota.
 type sensor struct {
 	key   sensorKey
-	owner owner
+	owner sensorOwner
 
 	mu        sync.Mutex
-	window    window
-	bucket    bucket
+	window    rateWindow
+	bucket    tokenBucket
 	bound     float64
 	lastMs    int64
 	throttled int64 // how often a client was throttled
@@ -79,7 +79,7 @@ func NewManager(opts Options) *Manager {
 	opts.MaxSensors = cmp.Or(opts.MaxSensors, 10_000)
 	opts.IdleAfter = cmp.Or(opts.IdleAfter, time.Hour)
 	m := &Manager{opts: opts, began: time.Now(), lookMs: math.MinInt64, sensors: map[sensorKey]*sensor{}}
-	m.places.Most = opts.MaxSensors
+	m.places.Max = opts.MaxSensors
 	m.limits.Store(&Limits{})
 	return m
 }
@@ -95,7 +95,7 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 const maxClientIDBytes = 256
 
 // sensorOf returns the sensor for the key, and creates it if there is none. A new sensor is charged to the given owner.
-func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
+func (m *Manager) sensorOf(key sensorKey, by sensorOwner, now time.Time) *sensor {
 	by.address = auth.NetworkOf(by.address)
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
 		*id = fmt.Sprintf("%s...%x", (*id)[:maxClientIDBytes], sha256.Sum256([]byte(*id)))
@@ -105,7 +105,7 @@ func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 	if s := m.sensors[key]; s != nil {
 		return s
 	}
-	if nowMs := m.ms(now); len(m.sensors) >= m.opts.MaxSensors && nowMs >= m.lookMs {
+	if nowMs := m.elapsedMs(now); len(m.sensors) >= m.opts.MaxSensors && nowMs >= m.lookMs {
 		m.expireLocked(now)
 		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
@@ -118,7 +118,7 @@ func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 			return s
 		}
 	}
-	s := &sensor{key: key, owner: by, window: newWindow(m.opts.Windows, m.opts.WindowSize.Milliseconds()), lastMs: m.ms(now)}
+	s := &sensor{key: key, owner: by, window: newWindow(m.opts.Windows, m.opts.WindowSize.Milliseconds()), lastMs: m.elapsedMs(now)}
 	m.sensors[key] = s
 	return s
 }
@@ -126,12 +126,12 @@ func (m *Manager) sensorOf(key sensorKey, by owner, now time.Time) *sensor {
 // standsForOthers reports whether this is an overflow sensor, which is shared because the table had no room for separate
 // ones.
 func (k *sensorKey) standsForOthers() bool {
-	return k.others != owner{} || k.entity == metadata.QuotaEntity{}
+	return k.others != sensorOwner{} || k.entity == metadata.QuotaEntity{}
 }
 
-// ms returns the time since the manager began, in milliseconds. It uses the monotonic clock: if the wall clock were set
+// elapsedMs returns the time since the manager began, in milliseconds. It uses the monotonic clock: if the wall clock were set
 // back, clients would be throttled until it had caught up.
-func (m *Manager) ms(now time.Time) int64 { return now.Sub(m.began).Milliseconds() }
+func (m *Manager) elapsedMs(now time.Time) int64 { return now.Sub(m.began).Milliseconds() }
 
 // Expire removes the sensors of clients that have been idle for Options.IdleAfter. The caller calls it from time to
 // time.
@@ -142,7 +142,7 @@ func (m *Manager) Expire(now time.Time) {
 }
 
 func (m *Manager) expireLocked(now time.Time) {
-	limit := m.ms(now) - m.opts.IdleAfter.Milliseconds()
+	limit := m.elapsedMs(now) - m.opts.IdleAfter.Milliseconds()
 	for key, s := range m.sensors {
 		s.mu.Lock()
 		if s.lastMs <= limit {
@@ -170,22 +170,22 @@ func (m *Manager) RecordConnection(ip netip.Addr, now time.Time) time.Duration {
 	if !ok {
 		return 0
 	}
-	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: named(ip.String())}}, owner{address: ip}, now)
+	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: named(ip.String())}}, sensorOwner{address: ip}, now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	nowMs := m.ms(now)
+	nowMs := m.elapsedMs(now)
 	s.bound, s.lastMs = bound, nowMs
 	s.window.record(nowMs, 1)
-	ms := s.window.throttle(nowMs, bound)
+	ms := s.window.throttleMs(nowMs, bound)
 	if ms == 0 {
 		return 0
 	}
 	s.window.record(nowMs, -1)
-	return s.waits(min(ms, s.window.sizeMs))
+	return s.recordThrottle(min(ms, s.window.sizeMs))
 }
 
-// waits records that a client is throttled for ms milliseconds, and returns that time as a Duration. The caller holds s.mu.
-func (s *sensor) waits(ms int64) time.Duration {
+// recordThrottle records that a client is throttled for ms milliseconds, and returns that time as a Duration. The caller holds s.mu.
+func (s *sensor) recordThrottle(ms int64) time.Duration {
 	if ms > 0 {
 		s.throttled++
 		s.waitedMs += ms
@@ -218,7 +218,7 @@ func (m *Manager) Usages(now time.Time) []Usage {
 		if u.Kind == ControllerMutation {
 			u.Rate = s.bucket.tokens
 		} else {
-			u.Rate, _ = s.window.rate(m.ms(now))
+			u.Rate, _ = s.window.rate(m.elapsedMs(now))
 		}
 		s.mu.Unlock()
 		usages[i] = u

@@ -130,7 +130,7 @@ func TestAFetchOverItsQuotaIsNotCounted(t *testing.T) {
 	if d := c.Take(m, Fetch, "u", "c", 10_000, at(0)); d != 0 {
 		t.Errorf("waits %v: the first was counted", d)
 	}
-	if most, ok := c.Most(m, "u", "c", at(0)); !ok || most != 10_000 {
+	if most, ok := c.MaxFetchBytes(m, "u", "c", at(0)); !ok || most != 10_000 {
 		t.Errorf("a fetch may carry %d, %v, want 10000", most, ok)
 	}
 }

@@ -2,28 +2,28 @@ package quota
 
 import "math"
 
-// sample is the usage recorded during one interval of a [window].
+// sample is the usage recorded during one interval of a [rateWindow].
 type sample struct {
 	value   float64
 	startMs int64
 	lastMs  int64 // when usage was last recorded
 }
 
-// window measures a rate over the latest samples, as Kafka's Rate does over a SampledStat. A new sample begins when
+// rateWindow measures a rate over the latest samples, as Kafka's Rate does over a SampledStat. A new sample begins when
 // something is recorded after the end of the last one. So a sample before a pause may last longer than sizeMs.
-type window struct {
+type rateWindow struct {
 	count   int   // quota.window.num
 	sizeMs  int64 // quota.window.size.seconds
 	samples []sample
 	current int
 }
 
-func newWindow(count int, sizeMs int64) window {
-	return window{count: max(count, 1), sizeMs: max(sizeMs, 1)}
+func newWindow(count int, sizeMs int64) rateWindow {
+	return rateWindow{count: max(count, 1), sizeMs: max(sizeMs, 1)}
 }
 
 // record adds v, which may be negative to take back what was recorded.
-func (w *window) record(nowMs int64, v float64) {
+func (w *rateWindow) record(nowMs int64, v float64) {
 	if len(w.samples) == 0 {
 		// One more sample than count, because the oldest one may begin before the window.
 		w.samples = append(make([]sample, 0, w.count+1), sample{startMs: nowMs, lastMs: nowMs})
@@ -43,7 +43,7 @@ func (w *window) record(nowMs int64, v float64) {
 
 // rate returns the use per second, and the time in milliseconds over which it is computed. That time is at least count-1
 // whole samples, so that a burst after a pause does not look like a high rate.
-func (w *window) rate(nowMs int64) (perSecond float64, overMs int64) {
+func (w *rateWindow) rate(nowMs int64) (perSecond float64, overMs int64) {
 	total, oldest := 0.0, nowMs
 	for i := range w.samples {
 		s := &w.samples[i]
@@ -61,8 +61,8 @@ func (w *window) rate(nowMs int64) (perSecond float64, overMs int64) {
 	return total / (float64(overMs) / 1000), overMs
 }
 
-// throttle returns how many milliseconds the client must pause for the rate to drop to the bound.
-func (w *window) throttle(nowMs int64, bound float64) int64 {
+// throttleMs returns how many milliseconds the client must pause for the rate to drop to the bound.
+func (w *rateWindow) throttleMs(nowMs int64, bound float64) int64 {
 	rate, over := w.rate(nowMs)
 	if rate <= bound || bound <= 0 {
 		return 0
@@ -70,15 +70,15 @@ func (w *window) throttle(nowMs int64, bound float64) int64 {
 	return clampMs((rate - bound) / bound * float64(over))
 }
 
-// bucket is a token bucket, Kafka's measure for controller mutations. Unused tokens collect for up to the length of the
+// tokenBucket is a token bucket, Kafka's measure for controller mutations. Unused tokens collect for up to the length of the
 // window and may be spent at once. A client may spend more than there are: then it is in debt.
-type bucket struct {
+type tokenBucket struct {
 	tokens float64
 	lastMs int64
 	filled bool // the first refill has been done, which fills the bucket
 }
 
-func (b *bucket) refill(nowMs int64, rate, burst float64) {
+func (b *tokenBucket) refill(nowMs int64, rate, burst float64) {
 	if !b.filled {
 		b.filled, b.tokens, b.lastMs = true, burst, nowMs
 	}
@@ -86,8 +86,8 @@ func (b *bucket) refill(nowMs int64, rate, burst float64) {
 	b.lastMs = nowMs
 }
 
-// throttle returns how many milliseconds it takes until the debt is paid.
-func (b *bucket) throttle(rate float64) int64 {
+// throttleMs returns how many milliseconds it takes until the debt is paid.
+func (b *tokenBucket) throttleMs(rate float64) int64 {
 	if b.tokens >= 0 || rate <= 0 {
 		return 0
 	}

@@ -48,7 +48,7 @@ func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.R
 //   - One of several rights is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
 //     lets the request pass, and call Authorize for the last right.
 func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
-	if !c.listed(r, op, resource.Type) {
+	if !c.isRightListed(r, op, resource.Type) {
 		return acl.Decision{}
 	}
 	return c.decide(r, op, resource)
@@ -56,7 +56,7 @@ func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Reso
 
 // DecideAny is like Decide, but asks whether op is allowed on at least one resource of the given type.
 func (c *Context) DecideAny(r *network.Request, op acl.Operation, t acl.ResourceType) acl.Decision {
-	if !c.listed(r, op, t) {
+	if !c.isRightListed(r, op, t) {
 		return acl.Decision{}
 	}
 	return c.Access.AuthorizeAny(r.Session.Principal, r.Session.Host, op, t)
@@ -100,7 +100,7 @@ func (c *Context) decideByProof(r *network.Request, op acl.Operation) (d acl.Dec
 	return acl.Decision{Allowed: isNode}, isNode || op == acl.ClusterAction
 }
 
-func (c *Context) listed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
+func (c *Context) isRightListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
 	for _, right := range c.Rights[r.Key] {
 		if right == (Right{op, t}) {
 			return true
@@ -108,7 +108,7 @@ func (c *Context) listed(r *network.Request, op acl.Operation, t acl.ResourceTyp
 	}
 	// This is a bug in the broker, but a client can trigger it once for each partition in a request, so the log line is
 	// rate-limited.
-	if skipped, ok := c.Refusals.Say("", "unlisted right", r.API.Name+" "+op.String(), time.Now()); ok {
+	if skipped, ok := c.Refusals.Allow("", "unlisted right", r.API.Name+" "+op.String(), time.Now()); ok {
 		c.Logger.Error("a handler checked a permission that its entry in the API table does not list", "api", r.API.Name,
 			"operation", op.String(), "resource", t.String(), "repeated", skipped)
 	}
@@ -131,12 +131,12 @@ func (c *Context) Operations(r *network.Request, resource acl.Resource) int32 {
 const OperationsNotAsked = -2147483648
 
 func (c *Context) reportRefusal(r *network.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
-	c.refused(action(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
+	c.logRefusal(action(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
 }
 
-// refused logs and audits a refusal, together with the command that would allow the request. If a client repeats the
+// logRefusal logs and audits a refusal, together with the command that would allow the request. If a client repeats the
 // request, at most one line is logged every ten seconds.
-func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
+func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
 	c.Metrics.RefusedAuthorizations.Add(1)
 	if c.OnRefusal != nil {
 		c.OnRefusal(a, d)
@@ -144,9 +144,9 @@ func (c *Context) refused(a acl.Action, d acl.Decision, event func(audit.Kind, a
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)
 		e.Operation, e.Resource, e.Rule, e.Grant, e.DryRun = a.Operation.Name(), a.Resource.String(), d.Rule(), grantCommand(&a, d), d.DryRun
-		c.Audit.Note(e)
+		c.Audit.RecordAsync(e)
 	}
-	if skipped, ok := c.Refusals.Say(a.Principal.String()+" "+auth.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
+	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+auth.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
 		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", grantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
 	}
 }
@@ -182,7 +182,7 @@ func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names
 		e.Changes = append(e.Changes, audit.Change{Resource: "Topic:" + name, What: "create on demand"})
 	}
 	if outcome != audit.Begun {
-		c.Audit.Note(e)
+		c.Audit.RecordAsync(e)
 		return nil
 	}
 	return c.Audit.Record(e)

@@ -43,13 +43,13 @@ func (c *Caller) May(op acl.Operation, resource acl.Resource) bool {
 	d := c.decide(op, resource)
 	if d.Refused() {
 		a := acl.Action{Principal: c.Principal, Host: c.Host, Operation: op, Resource: resource, API: c.API, RefCount: 1}
-		c.Context.refused(a, d, c.event)
+		c.Context.logRefusal(a, d, c.event)
 	}
 	return d.Allowed
 }
 
-// Sees is like May, but does not log or audit a denial. It is used to filter responses to what the caller may see.
-func (c *Caller) Sees(op acl.Operation, resource acl.Resource) bool {
+// MayQuietly is like May, but does not log or audit a denial. It is used to filter responses to what the caller may see.
+func (c *Caller) MayQuietly(op acl.Operation, resource acl.Resource) bool {
 	return c.decide(op, resource).Allowed
 }
 
@@ -75,9 +75,9 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	if x.Audit.Enabled() {
 		e := c.event(audit.Authorization, audit.Denied)
 		e.Operation, e.Resource, e.Reason, e.DryRun = op.Name(), what, "only super users may do this", dryRun
-		x.Audit.Note(e)
+		x.Audit.RecordAsync(e)
 	}
-	if skipped, ok := x.Refusals.Say(c.Principal.String()+" "+auth.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
+	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+auth.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
 		x.Logger.Info("refused an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
 			"operation", op.String(), "resource", what, "api", c.API, "dryRun", dryRun, "repeated", skipped)
 	}
@@ -105,7 +105,7 @@ func (c *Caller) Administer(resource, what string, change func() error) error {
 	if err != nil {
 		e.Outcome, e.Reason = audit.Failed, err.Error()
 	}
-	log.Note(e)
+	log.RecordAsync(e)
 	return err
 }
 

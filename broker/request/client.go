@@ -25,7 +25,7 @@ type Client struct {
 	SoftwareName, SoftwareVersion string
 
 	decisions acl.Cache // caches the ACL decisions for the client's principal
-	// Exempt means that the request-time quota does not count the current request; see the function Exempt. Only the
+	// Exempt means that the request-time quota does not count the current request; see the function ExemptFromQuota. Only the
 	// reading goroutine uses it.
 	Exempt bool
 }

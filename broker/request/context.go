@@ -18,7 +18,7 @@ import (
 // and none changes afterwards.
 type Context struct {
 	NodeID   int32
-	Done     context.Context // ends when the broker stops
+	Ctx      context.Context // ends when the broker stops
 	Logger   *slog.Logger
 	Clock    *clock.Clock // the clock by which sessions, transactions and tokens expire; nil except in tests
 	Metadata metadata.Store
@@ -34,7 +34,7 @@ type Context struct {
 	ACLs     *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
 	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
 	Audit    *audit.Log              // nil if there is none
-	Refusals audit.Repeats           // rate-limits log lines about denials
+	Refusals audit.LogLimiter        // rate-limits log lines about denials
 	// OnRefusal is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.
 	OnRefusal func(acl.Action, acl.Decision)
 }

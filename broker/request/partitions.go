@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Hosted returns a partition that has a replica on this broker, or the error for the client.
-func (c *Context) Hosted(topic string, n int32) (*replication.Partition, error) {
+// HostedPartition returns a partition that has a replica on this broker, or the error for the client.
+func (c *Context) HostedPartition(topic string, n int32) (*replication.Partition, error) {
 	if p := c.Replicas.Get(topic, n); p != nil {
 		return p, nil
 	}

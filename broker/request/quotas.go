@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Use charges an amount to one of the client's quotas. If the client is over the quota, the answer carries the throttle
+// ChargeQuota charges an amount to one of the client's quotas. If the client is over the quota, the answer carries the throttle
 // time, and the broker stops reading from the connection for that time (KIP-219).
-func Use(r *network.Request, kind quota.Kind, amount float64) {
+func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 	c := ClientOf(r)
 	if !c.Context.Quotas.Limits().Any(kind) {
 		return
@@ -32,9 +32,9 @@ func (c *Client) UseTime(conn *network.Conn, began time.Time) {
 	c.Usage.Record(c.Context.Quotas, quota.Request, conn.Session().Principal.Name, conn.ClientID(), percent, now)
 }
 
-// Exempt excludes a request from the request-time quota, as Apache does for requests between
+// ExemptFromQuota excludes a request from the request-time quota, as Apache does for requests between
 // brokers. Throttled replicas would fall out of sync. The handler calls it before it returns.
-func Exempt(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
+func ExemptFromQuota(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
 
 // Wait makes the client wait for at least d after the answer.
 func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
@@ -44,7 +44,7 @@ func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d)
 func ThrottleMs(r *network.Request) int32 {
 	if !r.Exempt && (r.Key != protocol.KeyFetch || r.Throttle == 0) {
 		// As on Apache, a fetch that is over its bandwidth quota is throttled for that alone.
-		Use(r, quota.Request, 0)
+		ChargeQuota(r, quota.Request, 0)
 	}
 	if r.Throttle > 0 {
 		r.Conn.Mute(r.Throttle)
@@ -61,10 +61,10 @@ func SetThrottle(r *network.Request, resp kmsg.Response) {
 	}
 }
 
-// Mutate charges partitions to the client's controller_mutation_rate quota. If the client is over the quota and the request
+// ChargeMutations charges partitions to the client's controller_mutation_rate quota. If the client is over the quota and the request
 // version is at least strictFrom, it returns an error. Clients with older versions do not know this error, so they are only
 // throttled (KIP-599).
-func Mutate(r *network.Request, strictFrom int16, partitions int) error {
+func ChargeMutations(r *network.Request, strictFrom int16, partitions int) error {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		return nil
@@ -82,8 +82,8 @@ func Mutate(r *network.Request, strictFrom int16, partitions int) error {
 	return nil
 }
 
-// Unmutate refunds what Mutate charged for partitions that were later rejected, and recomputes the throttle time.
-func Unmutate(r *network.Request, partitions int) {
+// RefundMutations refunds what Mutate charged for partitions that were later rejected, and recomputes the throttle time.
+func RefundMutations(r *network.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {
 		return

@@ -43,14 +43,14 @@ func (l *Listener) configureSASL(next *config.Config) {
 			continue
 		}
 		m.settings = settings
-		made, err := l.manager.mechanism(next, m.listener, m.name, file)
+		made, err := l.manager.newMechanism(next, m.listener, m.name, file)
 		if err != nil {
 			logger.Error(invalid, "mechanism", m.name, "err", err)
 			continue
 		}
 		// made.check is not run here. Its failure would be no reason to keep the old settings, because the issuer or KDC may
 		// be reachable again by the time the first client connects.
-		m.use(made)
+		m.replace(made)
 		logger.Info("changed SASL settings are in force for new authentications", "mechanism", m.name)
 	}
 }
@@ -77,7 +77,7 @@ func (l *Listener) check(current, next *config.Config) error {
 		if settingsOf(next, name, m.Name(), file) == settingsOf(current, name, m.Name(), file) {
 			continue
 		}
-		if _, err := l.manager.mechanism(next, name, m.Name(), file); err != nil {
+		if _, err := l.manager.newMechanism(next, name, m.Name(), file); err != nil {
 			return err
 		}
 	}

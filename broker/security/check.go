@@ -53,7 +53,7 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 	for _, name := range config.SplitCSV(enabled) {
 		m := MechanismCheck{Name: name}
 		var made madeMechanism
-		if made, m.Err = manager.mechanism(c, l.Name, name, file); m.Err == nil && made.check != nil {
+		if made, m.Err = manager.newMechanism(c, l.Name, name, file); m.Err == nil && made.check != nil {
 			if m.Skipped = offline; !offline {
 				m.Err = made.check(ctx)
 			}

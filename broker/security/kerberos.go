@@ -14,9 +14,9 @@ import (
 
 const kerberosLoginModule = "com.sun.security.auth.module.Krb5LoginModule"
 
-// kerberos creates the GSSAPI mechanism. The service logs in to its KDC before the listener opens, so that a wrong keytab is
+// newKerberos creates the GSSAPI mechanism. The service logs in to its KDC before the listener opens, so that a wrong keytab is
 // noticed at startup. Afterwards the keytab is read again whenever it changes.
-func (m *Manager) kerberos(c *config.Config, listener string, file config.JAASFile) (madeMechanism, error) {
+func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAASFile) (madeMechanism, error) {
 	options, err := login(c, listener, auth.MechanismGSSAPI, kerberosLoginModule, file)
 	if err != nil {
 		return madeMechanism{}, err

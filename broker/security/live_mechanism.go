@@ -67,7 +67,7 @@ type madeMechanism struct {
 // open makes the mechanism for the first time.
 func (m *liveMechanism) open(ctx context.Context, c *config.Config, file config.JAASFile) error {
 	m.settings = settingsOf(c, m.listener, m.name, file)
-	made, err := m.manager.mechanism(c, m.listener, m.name, file)
+	made, err := m.manager.newMechanism(c, m.listener, m.name, file)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (m *liveMechanism) open(ctx context.Context, c *config.Config, file config.
 			return err
 		}
 	}
-	m.use(made)
+	m.replace(made)
 	return nil
 }
 
@@ -88,8 +88,8 @@ func (m *liveMechanism) Swap(next auth.Mechanism) (before auth.Mechanism) {
 	return before
 }
 
-// use replaces the mechanism in use, and stops the background work of the old one.
-func (m *liveMechanism) use(made madeMechanism) {
+// replace replaces the mechanism in use, and stops the background work of the old one.
+func (m *liveMechanism) replace(made madeMechanism) {
 	if m.stop != nil {
 		m.stop()
 	}

@@ -48,8 +48,8 @@ type Manager struct {
 	scramPepper auth.Secret
 	// kerberosReplays is the Kerberos replay cache. All listeners share it, so an authenticator that one listener has
 	// accepted cannot be replayed on another.
-	kerberosReplays *kerberos.Replays
-	hashing         *auth.Turns // limits concurrent password hashing, across all listeners
+	kerberosReplays *kerberos.ReplayCache
+	hashing         *auth.FairSemaphore // limits concurrent password hashing, across all listeners
 
 	config          atomic.Pointer[config.Config] // the current configuration
 	scramIterations scramIterations
@@ -65,7 +65,7 @@ type Manager struct {
 
 // New returns a Manager without listeners.
 func New(opts Options) *Manager {
-	m := &Manager{opts: opts, logger: opts.Logger, tokens: newTokens(opts.Config), kerberosReplays: kerberos.NewReplays(), hashing: auth.NewHashing(), warned: map[string]bool{}}
+	m := &Manager{opts: opts, logger: opts.Logger, tokens: newTokens(opts.Config), kerberosReplays: kerberos.NewReplayCache(), hashing: auth.NewHashing(), warned: map[string]bool{}}
 	m.scramPepper = m.tokens.scramPepper(opts.ScramPepper)
 	m.config.Store(opts.Config)
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -28,8 +28,8 @@ var unsecuredBearerHandlers = map[string]bool{
 	"org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler": true,
 }
 
-// mechanism makes one mechanism of a listener. It does not use the network.
-func (m *Manager) mechanism(c *config.Config, listener, name string, file config.JAASFile) (madeMechanism, error) {
+// newMechanism makes one mechanism of a listener. It does not use the network.
+func (m *Manager) newMechanism(c *config.Config, listener, name string, file config.JAASFile) (madeMechanism, error) {
 	class, _ := c.ListenerValue(listener, name, "sasl.server.callback.handler.class")
 	if class != "" && (name != auth.MechanismOAuthBearer || !bearerHandlers[class] && !unsecuredBearerHandlers[class]) {
 		return madeMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here", class, name)
@@ -53,7 +53,7 @@ func (m *Manager) mechanism(c *config.Config, listener, name string, file config
 		if name == auth.MechanismScramSHA512 {
 			hash, number = auth.ScramSHA512, metadata.ScramSHA512
 		}
-		o := auth.ScramOptions{Hash: hash, Pepper: m.scramPepper, Now: m.opts.Clock.Now, Iterations: func() int32 { return m.scramIterations.of(m.opts.Store.Image(), number) }, Credential: func(user string) (auth.ScramCredential, bool) {
+		o := auth.ScramOptions{Hash: hash, Pepper: m.scramPepper, Now: m.opts.Clock.Now, Iterations: func() int32 { return m.scramIterations.forMechanism(m.opts.Store.Image(), number) }, Credential: func(user string) (auth.ScramCredential, bool) {
 			c := m.opts.Store.Image().ScramCredential(user, number)
 			if c == nil {
 				return auth.ScramCredential{}, false
@@ -65,9 +65,9 @@ func (m *Manager) mechanism(c *config.Config, listener, name string, file config
 		}
 		return madeMechanism{Mechanism: auth.NewScram(o)}, nil
 	case auth.MechanismOAuthBearer:
-		return m.bearer(c, listener, class, file)
+		return m.newBearer(c, listener, class, file)
 	case auth.MechanismGSSAPI:
-		return m.kerberos(c, listener, file)
+		return m.newKerberos(c, listener, file)
 	}
 	return madeMechanism{}, fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
 }

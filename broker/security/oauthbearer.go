@@ -14,9 +14,9 @@ import (
 
 const allowUnsecured = "For tests, barnabas.oauthbearer.unsecured.allowed=true allows it"
 
-// bearer creates the OAUTHBEARER mechanism. The result's check function loads the issuer's keys before the first client can
+// newBearer creates the OAUTHBEARER mechanism. The result's check function loads the issuer's keys before the first client can
 // connect.
-func (m *Manager) bearer(c *config.Config, listener, class string, file config.JAASFile) (madeMechanism, error) {
+func (m *Manager) newBearer(c *config.Config, listener, class string, file config.JAASFile) (madeMechanism, error) {
 	options, err := login(c, listener, auth.MechanismOAuthBearer, bearerLoginModule, file)
 	if err != nil {
 		return madeMechanism{}, err

@@ -15,7 +15,7 @@ import (
 // authentication. It accepts the users of a SASL listener's mechanisms PLAIN and SCRAM.
 type Passwords struct {
 	mechanisms []*liveMechanism
-	turns      *auth.Turns // limits how many processors unauthenticated clients can use
+	turns      *auth.FairSemaphore // limits how many processors unauthenticated clients can use
 }
 
 // Login is the result of a successful check of a password or an access token.
@@ -107,10 +107,10 @@ func (p *Passwords) checkScram(ctx context.Context, m auth.Mechanism, peer auth.
 	if user == "" || password == "" || len(user)+len(password) > m.MaxTokenBytes()/2 {
 		return nil, errors.New("the name or the password is empty or too long")
 	}
-	if !p.turns.Take(auth.Origin{Listener: peer.Listener, Address: peer.Address}) {
+	if !p.turns.Acquire(auth.Origin{Listener: peer.Listener, Address: peer.Address}) {
 		return nil, errTooManyLogins
 	}
-	defer p.turns.Give()
+	defer p.turns.Release()
 	login := scram.Auth{User: user, Pass: password}
 	var client sasl.Mechanism = login.AsSha256Mechanism()
 	if m.Name() == auth.MechanismScramSHA512 {

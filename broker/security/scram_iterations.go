@@ -20,8 +20,8 @@ type countedIterations struct {
 	most    map[metadata.ScramMechanism]int32
 }
 
-// of returns the iteration count for a mechanism; 0 if no user has a credential for it.
-func (s *scramIterations) of(image *metadata.Image, mechanism metadata.ScramMechanism) int32 {
+// forMechanism returns the iteration count for a mechanism; 0 if no user has a credential for it.
+func (s *scramIterations) forMechanism(image *metadata.Image, mechanism metadata.ScramMechanism) int32 {
 	c := s.counted.Load()
 	if c == nil || c.version < s.changed.Load() {
 		c = countIterations(image)

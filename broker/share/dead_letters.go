@@ -73,7 +73,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.
 // writeDeadLetters writes the records that the group has given up on to its dead letter queue. If that fails, it logs the
 // reason. The records are not delivered to the group again either way.
 func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *config.GroupSettings) {
-	ctx, cancel := context.WithTimeout(p.h.Done, shareStateTimeout)
+	ctx, cancel := context.WithTimeout(p.h.Ctx, shareStateTimeout)
 	defer cancel()
 	queue, err := p.h.deadLetterQueue(ctx, settings.DeadLetterTopic)
 	if err == nil {
@@ -85,7 +85,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 			}
 		}
 	}
-	if err != nil && p.h.Done.Err() == nil {
+	if err != nil && p.h.Ctx.Err() == nil {
 		p.h.Logger.Error("Cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
 			"partition", p.key.Partition, "queue", settings.DeadLetterTopic, "first", dead[0].First, "last", dead[len(dead)-1].Last, "err", err)
 	}
@@ -160,7 +160,7 @@ func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *pro
 	if h.IsControl() {
 		return nil
 	}
-	all, err := w.letters(d, batch, h, copies)
+	all, err := w.buildDeadLetters(d, batch, h, copies)
 	if err != nil {
 		return err
 	}
@@ -187,9 +187,9 @@ func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *pro
 	return nil
 }
 
-// letters builds the dead letters for a batch. The result can be several batches, because the original may have been
+// buildDeadLetters builds the dead letters for a batch. The result can be several batches, because the original may have been
 // compressed.
-func (w *deadLetterWriter) letters(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) (all []deadLetters, err error) {
+func (w *deadLetterWriter) buildDeadLetters(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) (all []deadLetters, err error) {
 	reason := "Offset delivery count exceeded the threshold."
 	if d.Rejected {
 		reason = "Offset rejected by client."

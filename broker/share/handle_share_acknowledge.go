@@ -59,7 +59,7 @@ func (a *shareAcks) run(m shareMember) {
 			continue
 		}
 		found = append(found, shared)
-		shared.change(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
+		shared.changeAndStore(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
 			return core.Acknowledge(m.member, a.h.nowMs(), p.batches, limits)
 		}, done)
 	}
@@ -67,7 +67,7 @@ func (a *shareAcks) run(m shareMember) {
 		select {
 		case o := <-outcomes:
 			a.partitions[o.i].err = o.err
-		case <-a.h.Done.Done():
+		case <-a.h.Ctx.Done():
 			return
 		}
 	}
@@ -102,7 +102,7 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	if _, code := h.shared.enter(&session); code != protocol.None {
+	if _, code := h.shared.openSession(&session); code != protocol.None {
 		resp.ErrorCode = int16(code)
 		r.Reply(resp)
 		return

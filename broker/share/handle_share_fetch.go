@@ -36,7 +36,7 @@ type shareFetch struct {
 	found      bool                   // the response contains records or a partition-level error
 }
 
-func (f *shareFetch) signal() {
+func (f *shareFetch) wakeUp() {
 	select {
 	case f.wake <- struct{}{}:
 	default: // a wake-up is already pending
@@ -86,7 +86,7 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 		refuse(protocol.Errorf(protocol.ErrInvalidRequest, "Unknown share acquire mode %d.", req.ShareAcquireMode))
 		return
 	}
-	partitions, code := h.shared.enter(&f.session)
+	partitions, code := h.shared.openSession(&f.session)
 	if code != protocol.None {
 		refuse(code)
 		return
@@ -132,14 +132,14 @@ func (f *shareFetch) verifyStates() {
 	var busy []*sharedPartition
 	f.h.shared.mu.Lock()
 	for _, key := range f.partitions {
-		if p := f.h.shared.partitions[key]; p != nil && p.isLoaded() && p.failure() == nil {
+		if p := f.h.shared.partitions[key]; p != nil && p.isLoaded() && p.unusableError() == nil {
 			busy = append(busy, p)
 		}
 	}
 	f.h.shared.mu.Unlock()
 	verified := make(chan struct{}, len(busy))
 	for _, p := range busy {
-		p.verify(func() { verified <- struct{}{} })
+		p.verifyIfBusy(func() { verified <- struct{}{} })
 	}
 	late := time.NewTimer(shareStateTimeout / 2)
 	defer late.Stop()
@@ -182,7 +182,7 @@ func (f *shareFetch) fetch() {
 		if f.settings.ShareReadCommitted {
 			upTo = log.UpToLastStable
 		}
-		grown := replication.Wait(hosted, upTo, 1, f.signal)
+		grown := replication.Wait(hosted, upTo, 1, f.wakeUp)
 		f.acquire(shared, isNew)
 		done := f.found || !f.wait()
 		grown.Cancel()
@@ -199,7 +199,7 @@ func (f *shareFetch) fetch() {
 	}
 	if f.session.epoch == shareSessionOpens { // the first response of a session lists all partitions
 		for _, key := range f.partitions {
-			f.slot(key)
+			f.responsePartition(key)
 		}
 	}
 }
@@ -219,7 +219,7 @@ func (f *shareFetch) find(key sharestate.Key) (*sharedPartition, error) {
 	}
 	select {
 	case <-p.ready:
-		return p, p.failure()
+		return p, p.unusableError()
 	case <-f.closed:
 		return nil, protocol.ErrNetworkException
 	}
@@ -250,7 +250,7 @@ func (f *shareFetch) acquire(shared []*sharedPartition, isNew []bool) {
 		}
 		f.found = true
 		tookNew = tookNew || isNew[at]
-		out := f.slot(f.partitions[at])
+		out := f.responsePartition(f.partitions[at])
 		out.Records = got.records
 		bytes -= len(got.records)
 		f.r.Charge(len(got.records))
@@ -276,7 +276,7 @@ func (f *shareFetch) wait() bool {
 		return true
 	case <-timer.C:
 	case <-f.closed:
-	case <-f.h.Done.Done():
+	case <-f.h.Ctx.Done():
 	}
 	return false
 }
@@ -284,7 +284,7 @@ func (f *shareFetch) wait() bool {
 // fail answers a partition with an error.
 func (f *shareFetch) fail(key sharestate.Key, err error) {
 	f.found = true
-	out := f.slot(key)
+	out := f.responsePartition(key)
 	out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	if protocol.ErrorCode(out.ErrorCode) == protocol.ErrNotLeaderOrFollower {
 		leader, endpoint := f.h.leaderOfShare(f.r, key.Topic, key.Partition)
@@ -321,8 +321,8 @@ func nullable(s string) *string {
 	return &s
 }
 
-// slot returns the entry for a partition in the response, adding it if needed. The pointer is valid until the next call.
-func (f *shareFetch) slot(key sharestate.Key) *kmsg.ShareFetchResponseTopicPartition {
+// responsePartition returns the entry for a partition in the response, adding it if needed. The pointer is valid until the next call.
+func (f *shareFetch) responsePartition(key sharestate.Key) *kmsg.ShareFetchResponseTopicPartition {
 	t, ok := f.topics[key.Topic]
 	if !ok {
 		t = len(f.resp.Topics)
@@ -345,7 +345,7 @@ func (f *shareFetch) slot(key sharestate.Key) *kmsg.ShareFetchResponseTopicParti
 func (f *shareFetch) addAcknowledged(acks *shareAcks) {
 	for i := range acks.partitions {
 		p := &acks.partitions[i]
-		out := f.slot(sharestate.Key{Group: f.session.group, Topic: p.topic, Partition: p.partition})
+		out := f.responsePartition(sharestate.Key{Group: f.session.group, Topic: p.topic, Partition: p.partition})
 		out.AcknowledgeErrorCode, out.AcknowledgeErrorMessage = request.ErrorCode(p.err), request.MessageOf(p.err)
 	}
 }

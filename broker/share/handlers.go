@@ -18,7 +18,7 @@ import (
 type Options struct {
 	PruneInterval time.Duration // share.coordinator.state.topic.prune.interval.ms
 	Logger        *slog.Logger  // the logger for the share coordinator
-	Peers         *brokerclient.Peers
+	Peers         *brokerclient.Pool
 	Offsets       *brokerclient.OffsetSearcher
 	// SessionMemory is how many bytes all share sessions may hold together.
 	SessionMemory int64

@@ -27,15 +27,15 @@ type sharedPartitions struct {
 	partitions map[sharestate.Key]*sharedPartition
 	readers    map[sharestate.Key]int // the number of sessions that include each partition
 	sessions   map[shareMember]*shareSession
-	places     limit.Places[shareClient] // counts the sessions of each client
-	held       limit.Places[shareClient] // counts the partitions in the sessions of each client
+	places     limit.FairShare[shareClient] // counts the sessions of each client
+	held       limit.FairShare[shareClient] // counts the partitions in the sessions of each client
 }
 
 // newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	// Divide by two, because limit.Places keeps a reserve of the same size on top of its limit.
+	// Divide by two, because limit.FairShare keeps a reserve of the same size on top of its limit.
 	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
-	return &sharedPartitions{h: h, held: limit.Places[shareClient]{Most: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
+	return &sharedPartitions{h: h, held: limit.FairShare[shareClient]{Max: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 
 // sharedPartition is the state of one share group in one partition, in memory while members read it.
@@ -55,7 +55,7 @@ type sharedPartition struct {
 	err     error // why this copy of the state can no longer be used, or nil
 	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
 	core    *locks.Partition
-	resets  bool                     // the stored state is being reset; see sharedPartition.follow
+	resets  bool                     // the stored state is being reset; see sharedPartition.adaptToLogBounds
 	fetched bool                     // at least one fetch has requested records since the state was loaded
 	waiting map[*shareFetch]struct{} // fetches that wait for records to become available
 	unsaved []shareWrite             // the changes that have not been sent to the share coordinator yet
@@ -87,7 +87,7 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	}
 	s.mu.Lock()
 	p := s.partitions[key]
-	isNew := p == nil || p.leaderEpoch != role.LeaderEpoch || p.hosted != hosted || p.failure() != nil
+	isNew := p == nil || p.leaderEpoch != role.LeaderEpoch || p.hosted != hosted || p.unusableError() != nil
 	if isNew {
 		p = &sharedPartition{h: s.h, key: key, hosted: hosted, leaderEpoch: role.LeaderEpoch, ready: make(chan struct{}), waiting: map[*shareFetch]struct{}{}}
 		s.partitions[key] = p
@@ -99,8 +99,8 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	return p, nil
 }
 
-// forget makes the next request reload a state that is in memory. It is called when the stored state has been reset.
-func (s *sharedPartitions) forget(key sharestate.Key) {
+// invalidate makes the next request reload a state that is in memory. It is called when the stored state has been reset.
+func (s *sharedPartitions) invalidate(key sharestate.Key) {
 	s.mu.Lock()
 	p := s.partitions[key]
 	s.mu.Unlock()
@@ -147,8 +147,8 @@ func (p *sharedPartition) load() {
 	})
 }
 
-// failure returns why this copy of the state can no longer be used. It is nil while the state is being loaded.
-func (p *sharedPartition) failure() error {
+// unusableError returns why this copy of the state can no longer be used. It is nil while the state is being loaded.
+func (p *sharedPartition) unusableError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
@@ -178,9 +178,9 @@ func (p *sharedPartition) isIdleLocked() bool {
 	return !p.storing && (p.core == nil || p.err != nil || p.core.Deadline() == 0)
 }
 
-// refresh makes the next request load an idle partition again. The share coordinator may be on another broker, and
+// invalidateIfIdle makes the next request load an idle partition again. The share coordinator may be on another broker, and
 // does not tell this one when a state has been reset.
-func (p *sharedPartition) refresh() {
+func (p *sharedPartition) invalidateIfIdle() {
 	if !p.isLoaded() {
 		return
 	}
@@ -191,14 +191,14 @@ func (p *sharedPartition) refresh() {
 	}
 	p.err = protocol.ErrCoordinatorNotAvailable
 	for f := range p.waiting {
-		f.signal()
+		f.wakeUp()
 	}
 }
 
-// verify does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
+// verifyIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
 // stored state's epoch and, if that is higher, makes the next request load the state again. It calls done in any case. If
 // the coordinator does not answer, the state stays in memory; if it is stale, the coordinator refuses its next write.
-func (p *sharedPartition) verify(done func()) {
+func (p *sharedPartition) verifyIfBusy(done func()) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateAnswer, err error) {
 		defer done()
 		p.mu.Lock()
@@ -208,7 +208,7 @@ func (p *sharedPartition) verify(done func()) {
 		}
 		p.err = protocol.ErrCoordinatorNotAvailable
 		for f := range p.waiting {
-			f.signal()
+			f.wakeUp()
 		}
 	}})
 }
@@ -221,9 +221,9 @@ func shareLimits(s *config.GroupSettings) locks.Limits {
 // it is never 0.
 func (h *Handlers) nowMs() int64 { return h.Clock.Now().Sub(h.started).Milliseconds() + 1 }
 
-// change calls f to change p.core, and stores the Write that f returns. The optional callback done is called when the Write
+// changeAndStore calls f to change p.core, and stores the Write that f returns. The optional callback done is called when the Write
 // is stored, or with the error.
-func (p *sharedPartition) change(f func(core *locks.Partition, limits locks.Limits) (*locks.Write, error), done func(error)) {
+func (p *sharedPartition) changeAndStore(f func(core *locks.Partition, limits locks.Limits) (*locks.Write, error), done func(error)) {
 	settings := p.h.GroupSettings(p.key.Group)
 	limits := shareLimits(&settings)
 	<-p.ready
@@ -322,21 +322,21 @@ func (p *sharedPartition) armLocked() {
 	}
 	d := time.Duration(at-p.h.nowMs()) * time.Millisecond
 	if p.timerMs = at; p.timer == nil {
-		p.timer = p.h.Clock.AfterFunc(d, p.tick)
+		p.timer = p.h.Clock.AfterFunc(d, p.expireLocks)
 	} else {
 		p.timer.Reset(d)
 	}
 }
 
-// tick releases the records whose lock has expired.
-func (p *sharedPartition) tick() {
+// expireLocks releases the records whose lock has expired.
+func (p *sharedPartition) expireLocks() {
 	p.mu.Lock()
 	p.timerMs = 0
 	p.mu.Unlock()
-	if p.h.Done.Err() != nil {
+	if p.h.Ctx.Err() != nil {
 		return
 	}
-	p.change(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
+	p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
 		return core.Tick(p.h.nowMs(), limits), nil
 	}, nil)
 	p.dropIdle()
@@ -355,19 +355,19 @@ func (p *sharedPartition) wakeLocked(limits locks.Limits) {
 	}
 	if _, ok := p.core.Next(limits); ok {
 		for f := range p.waiting {
-			f.signal()
+			f.wakeUp()
 		}
 	}
 }
 
-// acquired holds the records that a member has acquired.
-type acquired struct {
+// acquiredRecords holds the records that a member has acquired.
+type acquiredRecords struct {
 	records []byte
 	batches []locks.Batch
 }
 
 // acquire locks records for a member and returns them. It returns none if none are available.
-func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes int, settings *config.GroupSettings) (got acquired, err error) {
+func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes int, settings *config.GroupSettings) (got acquiredRecords, err error) {
 	limits := shareLimits(settings)
 	upTo := log.UpToHighWatermark
 	if settings.ShareReadCommitted {
@@ -377,46 +377,46 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 		p.mu.Lock()
 		if p.err != nil {
 			defer p.mu.Unlock()
-			return acquired{}, p.err
+			return acquiredRecords{}, p.err
 		}
 		if p.resets {
 			p.mu.Unlock()
-			return acquired{}, protocol.ErrCoordinatorNotAvailable
+			return acquiredRecords{}, protocol.ErrCoordinatorNotAvailable
 		}
 		from, ok := p.core.Next(limits)
 		p.mu.Unlock()
 		if !ok {
-			return acquired{}, nil
+			return acquiredRecords{}, nil
 		}
 		l, _, err := p.hosted.Leader(p.leaderEpoch)
 		if err != nil {
-			return acquired{}, err
+			return acquiredRecords{}, err
 		}
 		data, err := l.Read(from, maxBytes, upTo, true)
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
-			p.follow(l)
+			p.adaptToLogBounds(l)
 			if from >= l.LogStartOffset() && from <= l.LogEndOffset() {
-				return acquired{}, nil // not replicated yet
+				return acquiredRecords{}, nil // not replicated yet
 			}
 			continue
 		}
 		if err != nil {
-			return acquired{}, err
+			return acquiredRecords{}, err
 		}
 		if data.Region.Size() == 0 {
-			return acquired{}, nil
+			return acquiredRecords{}, nil
 		}
 		records, err := data.Region.AppendTo(nil)
 		data.Region.Release()
 		if err != nil {
-			return acquired{}, err
+			return acquiredRecords{}, err
 		}
 		found, places, err := foundBatches(records, data.AbortedTransactions, settings.ShareReadCommitted)
 		if err != nil {
-			return acquired{}, err
+			return acquiredRecords{}, err
 		}
 		a.Member, a.NowMs, a.From = member, p.h.nowMs(), from
-		p.change(func(core *locks.Partition, limits locks.Limits) (w *locks.Write, _ error) {
+		p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (w *locks.Write, _ error) {
 			if _, ok := core.Next(limits); !ok {
 				return nil, nil // other members have acquired the records since they were read
 			}
@@ -432,9 +432,9 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 	}
 }
 
-// follow adapts the state when the log has lost records: at its start through retention, or at its end because a replica
+// adaptToLogBounds adapts the state when the log has lost records: at its start through retention, or at its end because a replica
 // that lacked them was elected leader.
-func (p *sharedPartition) follow(l *log.Log) {
+func (p *sharedPartition) adaptToLogBounds(l *log.Log) {
 	p.mu.Lock()
 	if p.core == nil || p.resets {
 		p.mu.Unlock()
@@ -451,7 +451,7 @@ func (p *sharedPartition) follow(l *log.Log) {
 	lost := p.core.EndOffset() > end
 	p.mu.Unlock()
 	if lost {
-		p.change(func(core *locks.Partition, _ locks.Limits) (*locks.Write, error) {
+		p.changeAndStore(func(core *locks.Partition, _ locks.Limits) (*locks.Write, error) {
 			return core.LogEndsAt(l.LogEndOffset()), nil
 		}, nil)
 	}
@@ -466,7 +466,7 @@ func (p *sharedPartition) reset(offset int64) {
 			defer p.mu.Unlock()
 			p.err = protocol.ErrNotLeaderOrFollower
 			for f := range p.waiting {
-				f.signal()
+				f.wakeUp()
 			}
 		}})
 }

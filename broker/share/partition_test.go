@@ -50,7 +50,7 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 	close(p.ready)
 	h.shared.partitions[key] = p
 	h.shared.readers[key] = 1
-	h.shared.end(&shareSession{partitions: []sharestate.Key{key}}, false)
+	h.shared.releaseSession(&shareSession{partitions: []sharestate.Key{key}}, false)
 	if h.shared.partitions[key] != p {
 		t.Error("the partition was forgotten while its state was being stored")
 	}
@@ -61,7 +61,7 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 
 func TestShareSessionsHoldABoundedPart(t *testing.T) {
 	s := newSharedPartitions(new(Handlers), 0)
-	s.held.Most = 10
+	s.held.Max = 10
 	m := shareMember{"g", "m"}
 	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}}
 	partitions := func(from, to int32) (list []sharestate.Key) {
@@ -83,12 +83,12 @@ func TestShareSessionsHoldABoundedPart(t *testing.T) {
 		{epoch: shareSessionOpens, add: partitions(0, 11), want: protocol.ErrShareSessionLimitReached},
 		{epoch: shareSessionOpens, add: partitions(5, 10)},
 	} {
-		if _, code := s.enter(&sessionRequest{shareMember: m, epoch: tt.epoch, add: tt.add, forget: tt.forget, fetches: true}); code != tt.want {
+		if _, code := s.openSession(&sessionRequest{shareMember: m, epoch: tt.epoch, add: tt.add, forget: tt.forget, fetches: true}); code != tt.want {
 			t.Errorf("request %d: %v, want %v", i, code, tt.want)
 		}
 	}
-	if s.held.Taken() != 5 || len(s.readers) != 5 {
-		t.Errorf("sessions have %d partitions, %d different ones, want 5", s.held.Taken(), len(s.readers))
+	if s.held.Len() != 5 || len(s.readers) != 5 {
+		t.Errorf("sessions have %d partitions, %d different ones, want 5", s.held.Len(), len(s.readers))
 	}
 }
 
@@ -102,7 +102,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 	s := newSharedPartitions(h, 0)
 	open := func(address, member string) protocol.ErrorCode {
 		client := shareClientOf(&network.Request{Session: &network.Session{Principal: auth.Anonymous, Host: netip.MustParseAddr(address)}})
-		_, code := s.enter(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
+		_, code := s.openSession(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
 		return code
 	}
 	for i := range 101 {
@@ -143,7 +143,7 @@ func TestForgottenPartitionIsNotReadForItsAcknowledgements(t *testing.T) {
 		if epoch == 0 {
 			continue
 		}
-		partitions, code := s.enter(&sessionRequest{shareMember: m, epoch: int32(epoch), add: []sharestate.Key{key}, forget: forget, fetches: true})
+		partitions, code := s.openSession(&sessionRequest{shareMember: m, epoch: int32(epoch), add: []sharestate.Key{key}, forget: forget, fetches: true})
 		if code != protocol.None || len(partitions) != 1-len(forget) {
 			t.Errorf("request %d: error %v, the member reads %v", epoch, code, partitions)
 		}

@@ -53,8 +53,8 @@ type sessionRequest struct {
 	fetches     bool // the request is a ShareFetch; only a ShareFetch can open a session
 }
 
-// enter finds or opens the session of a request. It returns the partitions that the member reads.
-func (s *sharedPartitions) enter(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
+// openSession finds or opens the session of a request. It returns the partitions that the member reads.
+func (s *sharedPartitions) openSession(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
 	if r.epoch == shareSessionOpens && r.fetches {
 		return s.open(r)
 	}
@@ -148,7 +148,7 @@ func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.E
 		has = old.has
 	}
 	if old == nil {
-		s.places.Most = s.h.Config().Broker().Group.ShareMaxSessions
+		s.places.Max = s.h.Config().Broker().Group.ShareMaxSessions
 	}
 	if old == nil && !s.places.HasRoom(r.client, 1) || !s.hasRoomLocked(r.client, has, r.add) {
 		s.mu.Unlock()
@@ -163,13 +163,13 @@ func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.E
 	s.sessions[r.shareMember] = next
 	for _, key := range next.partitions {
 		if p := s.partitions[key]; p != nil {
-			p.refresh()
+			p.invalidateIfIdle()
 		}
 	}
 	s.mu.Unlock()
 	if old != nil {
 		// Records that were delivered over the old connection can no longer be acknowledged, so release them.
-		s.end(old, old.connection != r.connection)
+		s.releaseSession(old, old.connection != r.connection)
 	}
 	return next.partitions, protocol.None
 }
@@ -183,7 +183,7 @@ func (s *sharedPartitions) close(m shareMember) {
 	}
 	s.mu.Unlock()
 	if session != nil {
-		s.end(session, true)
+		s.releaseSession(session, true)
 	}
 }
 
@@ -199,7 +199,7 @@ func (s *sharedPartitions) closeConnection(id uint64) {
 	}
 	s.mu.Unlock()
 	for _, session := range ended {
-		s.end(session, true)
+		s.releaseSession(session, true)
 	}
 }
 
@@ -208,9 +208,9 @@ func (s *sharedPartitions) deleteLocked(session *shareSession) {
 	s.places.Add(session.client, -1)
 }
 
-// end releases the partitions of a session that is no longer in the table. If the parameter releases is true, the records
+// releaseSession releases the partitions of a session that is no longer in the table. If the parameter releases is true, the records
 // that the member has acquired become available again.
-func (s *sharedPartitions) end(session *shareSession, releases bool) {
+func (s *sharedPartitions) releaseSession(session *shareSession, releases bool) {
 	if releases {
 		// Check all partitions of the group, because the member may still hold records in partitions that it has removed
 		// from its session.
@@ -223,7 +223,7 @@ func (s *sharedPartitions) end(session *shareSession, releases bool) {
 		}
 		s.mu.Unlock()
 		for _, p := range partitions {
-			p.change(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
+			p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
 				return core.Release(session.member, limits), nil
 			}, nil)
 		}

@@ -42,7 +42,7 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	done := call.done
 	outcome := call
 	outcome.done = func(answer shareStateAnswer, err error) {
-		if isCoordinatorAway(err) && !call.once && time.Now().Before(call.until) && h.Done.Err() == nil {
+		if isCoordinatorAway(err) && !call.once && time.Now().Before(call.until) && h.Ctx.Err() == nil {
 			time.AfterFunc(shareRetryPause, func() { h.callShareCoordinator(call) })
 			return
 		}
@@ -55,7 +55,7 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 		outcome.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
 	case p.Leader == h.NodeID:
 		h.serveShareState(&outcome)
-	case p.Leader < 0 || !h.opts.Peers.Exist():
+	case p.Leader < 0 || !h.opts.Peers.IsClustered():
 		outcome.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
 	default:
 		h.calls.Add(p.Leader, outcome)
@@ -91,7 +91,7 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 	switch call.api {
 	case protocol.KeyInitializeShareGroupState:
 		h.states.Initialize(call.key, call.epoch, call.startOffset, func(err error) {
-			h.shared.forget(call.key)
+			h.shared.invalidate(call.key)
 			done(err)
 		})
 	case protocol.KeyReadShareGroupState:

@@ -40,10 +40,10 @@ const shareStateTimeout = 10 * time.Second
 // Initialize creates or resets states, each at the offset where the group should start; see group.ShareStates.
 func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.SharedPartition, done func([]error)) {
 	go func() { // use a goroutine, because the internal topic may have to be created first
-		ctx, cancel := context.WithTimeout(s.h.Done, shareStateTimeout)
+		ctx, cancel := context.WithTimeout(s.h.Ctx, shareStateTimeout)
 		defer cancel()
 		err := s.h.opts.EnsureTopic(ctx, sharestate.Topic)
-		s.each(partitions, func(p *group.SharedPartition, done func(error)) {
+		s.forEachPartition(partitions, func(p *group.SharedPartition, done func(error)) {
 			call := shareStateCall{api: protocol.KeyInitializeShareGroupState, key: sharestate.Key{Group: groupID, Topic: p.TopicID, Partition: p.Partition},
 				epoch: epoch, startOffset: p.StartOffset, done: func(_ shareStateAnswer, err error) { done(err) }}
 			switch {
@@ -67,14 +67,14 @@ func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.
 
 // Delete removes states; see group.ShareStates.
 func (s shareStates) Delete(groupID string, partitions []group.SharedPartition, done func([]error)) {
-	s.each(partitions, func(p *group.SharedPartition, done func(error)) {
+	s.forEachPartition(partitions, func(p *group.SharedPartition, done func(error)) {
 		s.h.callShareCoordinator(shareStateCall{api: protocol.KeyDeleteShareGroupState, key: sharestate.Key{Group: groupID, Topic: p.TopicID, Partition: p.Partition},
 			done: func(_ shareStateAnswer, err error) { done(err) }})
 	}, done)
 }
 
-// each calls f for every partition. It calls done when all partitions have an outcome, or after shareStateTimeout.
-func (s shareStates) each(partitions []group.SharedPartition, f func(p *group.SharedPartition, done func(error)), done func([]error)) {
+// forEachPartition calls f for every partition. It calls done when all partitions have an outcome, or after shareStateTimeout.
+func (s shareStates) forEachPartition(partitions []group.SharedPartition, f func(p *group.SharedPartition, done func(error)), done func([]error)) {
 	type outcome struct {
 		i   int
 		err error
@@ -102,7 +102,7 @@ func (s shareStates) each(partitions []group.SharedPartition, f func(p *group.Sh
 			case <-timer.C:
 				done(errs)
 				return
-			case <-s.h.Done.Done():
+			case <-s.h.Ctx.Done():
 				done(errs)
 				return
 			}

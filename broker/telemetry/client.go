@@ -20,8 +20,8 @@ type Client struct {
 // maxKeptBytes limits the length of the client id, software name and software version that the Manager stores for a client.
 const maxKeptBytes = 1 << 10
 
-// shortened returns a copy of the client with long names truncated to maxKeptBytes.
-func (client *Client) shortened() Client {
+// withTruncatedNames returns a copy of the client with long names truncated to maxKeptBytes.
+func (client *Client) withTruncatedNames() Client {
 	short := *client
 	for _, name := range []*string{&short.ID, &short.SoftwareName, &short.SoftwareVersion} {
 		if len(*name) > maxKeptBytes {

@@ -324,7 +324,7 @@ func (m *Manager) instanceLocked(id protocol.UUID, client Client) *clientInstanc
 // newInstanceLocked matches a client with the subscriptions: the client gets the metrics of
 // all that match, and the shortest of their intervals and defaultPushInterval.
 func (m *Manager) newInstanceLocked(id protocol.UUID, client Client) *clientInstance {
-	c := &clientInstance{id: id, client: client.shortened(), version: m.version, interval: defaultPushInterval}
+	c := &clientInstance{id: id, client: client.withTruncatedNames(), version: m.version, interval: defaultPushInterval}
 	names := make([]string, 0, len(m.subscriptions))
 	for name := range m.subscriptions {
 		names = append(names, name)

@@ -51,7 +51,7 @@ func (c *core) addPartitions(e addEvent) {
 	case e.verify && t.state == Ongoing && t.producerID == e.producerID && t.epoch == e.producerEpoch && t.partitions.hasAll(e.partitions):
 		// This is safe even during a write. If the write ends the transaction, the marker makes the partition reject later
 		// batches.
-		c.verify(t, &e)
+		c.verifyPartitions(t, &e)
 		return
 	case t.writing || t.state.isPrepared() && t.isNext(e.producerID, e.producerEpoch):
 		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
@@ -72,7 +72,7 @@ func (c *core) addPartitions(e addEvent) {
 		answer(protocol.ErrConcurrentTransactions)
 		return
 	case e.verify:
-		c.verify(t, &e)
+		c.verifyPartitions(t, &e)
 		return
 	case t.state == Ongoing && t.partitions.hasAll(e.partitions):
 		answer(protocol.None)
@@ -96,7 +96,7 @@ func (t *transaction) isNext(producerID int64, epoch int16) bool {
 	return producerID == t.producerID && epoch == t.epoch
 }
 
-func (c *core) verify(t *transaction, e *addEvent) {
+func (c *core) verifyPartitions(t *transaction, e *addEvent) {
 	var missing []protocol.TopicPartition
 	for _, p := range e.partitions {
 		if t.state != Ongoing || !t.partitions.has(p) {

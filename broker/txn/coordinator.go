@@ -22,7 +22,7 @@ type Coordinator struct {
 	logger     *slog.Logger
 	clock      *clock.Clock
 
-	warnings coordinator.Limiter // limits the rate of warnings about markers that cannot be written
+	warnings coordinator.WarningLimiter // limits the rate of warnings about markers that cannot be written
 }
 
 // New returns a coordinator that leads no partition yet.

@@ -80,7 +80,7 @@ type core struct {
 // actions is the result of a step. The caller carries them out in the order of the fields.
 type actions struct {
 	writes  []*write
-	markers []markers
+	markers []markerRequest
 	retry   bool // send a retryEvent after a pause
 	replies []func()
 }
@@ -92,8 +92,8 @@ type write struct {
 	finish      func(protocol.ErrorCode)
 }
 
-// markers asks the caller to write the same commit or abort marker to several partitions.
-type markers struct {
+// markerRequest asks the caller to write the same commit or abort marker to several partitions.
+type markerRequest struct {
 	id         string
 	decision   int64
 	marker     Marker
@@ -147,23 +147,23 @@ func (c *core) handle(event any) {
 	case addEvent:
 		c.addPartitions(e)
 	case endEvent:
-		c.end(e)
+		c.endTransaction(e)
 	case writtenEvent:
 		e.write.finish(e.code)
 	case markedEvent:
-		c.marked(e)
+		c.onMarkersWritten(e)
 	case retryEvent:
-		c.retry()
+		c.retryFailed()
 	case timeoutsEvent:
-		c.timeouts()
+		c.abortTimedOut()
 	case timeOutEvent:
 		if t := c.get(e.id); t != nil {
 			c.timeOut(t)
 		}
 	case expireEvent:
-		c.expire()
+		c.expireIDs()
 	case loadedEvent:
-		c.loaded()
+		c.resendMarkers()
 	case unloadEvent:
 		c.unload()
 	default:
@@ -188,13 +188,13 @@ func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)
 				delete(c.transactions, t.id) // its first record was never written
 			}
 			then(coordinator.WriteCode(code))
-			c.resume(t)
+			c.resumeDeferred(t)
 		},
 	})
 }
 
-// resume handles the deferred events of t in order. It stops while t has a write in progress or is waiting for its markers.
-func (c *core) resume(t *transaction) {
+// resumeDeferred handles the deferred events of t in order. It stops while t has a write in progress or is waiting for its markers.
+func (c *core) resumeDeferred(t *transaction) {
 	for len(t.deferred) > 0 && !t.writing && (!t.state.isPrepared() || c.unloaded) {
 		e := t.deferred[0].addEvent
 		t.deferred = t.deferred[1:]
@@ -210,7 +210,7 @@ func (c *core) unload() {
 	c.unloaded = true
 	for _, t := range c.transactions {
 		t.writing = false
-		c.resume(t)
+		c.resumeDeferred(t)
 	}
 }
 

@@ -13,7 +13,7 @@ type endEvent struct {
 	reply         func(producerResult)
 }
 
-func (c *core) end(e endEvent) {
+func (c *core) endTransaction(e endEvent) {
 	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	t := c.get(e.id)
 	switch {
@@ -39,10 +39,10 @@ func (c *core) endOld(t *transaction, e *endEvent, answer func(producerResult)) 
 	case t.epoch != e.producerEpoch:
 		answer(refused(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
-		c.prepare(t, e, answer)
+		c.prepareEnd(t, e, answer)
 	case t.state == preparedFor(e.commit):
 		answer(refused(protocol.ErrConcurrentTransactions))
-	case t.state == preparedFor(e.commit).completed():
+	case t.state == preparedFor(e.commit).completeState():
 		answer(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
 	default:
 		answer(refused(protocol.ErrInvalidTxnState))
@@ -64,11 +64,11 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 	case e.producerID != t.producerID && !(isRepeated && t.state.isCompleted()):
 		answer(refused(protocol.ErrInvalidProducerIDMapping))
 	case t.state == Ongoing && isCurrent:
-		c.prepare(t, e, answer)
+		c.prepareEnd(t, e, answer)
 	case t.state.isPrepared() && isRepeated:
 		answer(refused(protocol.ErrConcurrentTransactions))
 	case t.state.isCompleted() && isRepeated:
-		if t.state != preparedFor(e.commit).completed() {
+		if t.state != preparedFor(e.commit).completeState() {
 			answer(refused(protocol.ErrInvalidTxnState))
 			return
 		}
@@ -78,7 +78,7 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 			answer(refused(protocol.ErrInvalidTxnState))
 			return
 		}
-		c.prepare(t, e, answer) // no transaction is open, but the producer still gets a new epoch
+		c.prepareEnd(t, e, answer) // no transaction is open, but the producer still gets a new epoch
 	default:
 		answer(refused(protocol.ErrProducerFenced))
 	}
@@ -112,9 +112,9 @@ func (m *idState) renewProducer(producerID int64) {
 	m.lastEpoch, m.epoch = lastEpoch, 0
 }
 
-// prepare writes the producer's decision to commit or abort, answers, and then sends the markers. For clients of
+// prepareEnd writes the producer's decision to commit or abort, answers, and then sends the markers. For clients of
 // transaction version 2 it also raises the epoch.
-func (c *core) prepare(t *transaction, e *endEvent, answer func(producerResult)) {
+func (c *core) prepareEnd(t *transaction, e *endEvent, answer func(producerResult)) {
 	next := t.idState
 	next.state, next.clientVersion = preparedFor(e.commit), e.clientVersion
 	if t.state != Ongoing {
@@ -136,7 +136,7 @@ func (c *core) prepare(t *transaction, e *endEvent, answer func(producerResult))
 			result.producerID, result.producerEpoch = next.nextProducerID, 0
 		}
 	}
-	c.decide(t, next, func(code protocol.ErrorCode) {
+	c.writeDecision(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
 			result = refused(code)
 		}
@@ -150,10 +150,10 @@ func (m *idState) raiseEpoch() {
 	}
 }
 
-// fence aborts an open transaction and raises the epoch, so that requests with the old epoch are rejected. If byOwner is
+// fenceProducer aborts an open transaction and raises the epoch, so that requests with the old epoch are rejected. If byOwner is
 // true, the current producer is not being replaced: its transaction timed out, or it sent InitProducerId itself. Its old
 // epoch is then saved in the field lastEpoch, so that it can present that epoch to obtain the new one.
-func (c *core) fence(t *transaction, byOwner bool, then func(protocol.ErrorCode)) {
+func (c *core) fenceProducer(t *transaction, byOwner bool, then func(protocol.ErrorCode)) {
 	next := t.idState
 	next.state = PrepareAbort
 	next.raiseEpoch()
@@ -161,11 +161,11 @@ func (c *core) fence(t *transaction, byOwner bool, then func(protocol.ErrorCode)
 	if byOwner {
 		next.lastEpoch = t.epoch
 	}
-	c.decide(t, next, then)
+	c.writeDecision(t, next, then)
 }
 
-// decide writes a decision and, when it is replicated, sends the markers.
-func (c *core) decide(t *transaction, next idState, then func(protocol.ErrorCode)) {
+// writeDecision writes a decision and, when it is replicated, sends the markers.
+func (c *core) writeDecision(t *transaction, next idState, then func(protocol.ErrorCode)) {
 	c.write(t, next, func(code protocol.ErrorCode) {
 		then(code)
 		if code == protocol.None {
@@ -179,20 +179,20 @@ func (c *core) sendMarkers(t *transaction) {
 	c.decisions++
 	t.decision, t.unmarked, t.failed = c.decisions, t.partitions, nil
 	if len(t.unmarked) == 0 {
-		c.complete(t)
+		c.writeComplete(t)
 		return
 	}
 	c.send(t, t.unmarked)
 }
 
 func (c *core) send(t *transaction, to partitionSet) {
-	c.out.markers = append(c.out.markers, markers{id: t.id, decision: t.decision, partitions: to, marker: Marker{
+	c.out.markers = append(c.out.markers, markerRequest{id: t.id, decision: t.decision, partitions: to, marker: Marker{
 		ProducerID: t.producerID, ProducerEpoch: t.epoch, Commit: t.state == PrepareCommit,
 		CoordinatorEpoch: c.coordinatorEpoch, TransactionVersion: t.clientVersion,
 	}})
 }
 
-func (c *core) marked(e markedEvent) {
+func (c *core) onMarkersWritten(e markedEvent) {
 	t := c.transactions[e.id]
 	if t == nil || t.decision != e.decision || !t.state.isPrepared() || !t.unmarked.has(e.partition) {
 		return
@@ -203,7 +203,7 @@ func (c *core) marked(e markedEvent) {
 		return
 	}
 	if t.unmarked = t.unmarked.without(e.partition); len(t.unmarked) == 0 {
-		c.complete(t)
+		c.writeComplete(t)
 	}
 }
 
@@ -212,12 +212,12 @@ func (c *core) retryLater(t *transaction) {
 	c.out.retry = true
 }
 
-// retry repeats what has failed: markers, or the record that completes the transaction.
-func (c *core) retry() {
+// retryFailed repeats what has failed: markers, or the record that completes the transaction.
+func (c *core) retryFailed() {
 	for t := range c.retrying {
 		delete(c.retrying, t)
 		if len(t.unmarked) == 0 {
-			c.complete(t)
+			c.writeComplete(t)
 			continue
 		}
 		again := t.failed
@@ -226,10 +226,10 @@ func (c *core) retry() {
 	}
 }
 
-// complete writes the Complete state, once every partition has its marker. After that the next transaction can begin.
-func (c *core) complete(t *transaction) {
+// writeComplete writes the Complete state, once every partition has its marker. After that the next transaction can begin.
+func (c *core) writeComplete(t *transaction) {
 	next := t.idState
-	next.state, next.partitions = t.state.completed(), nil
+	next.state, next.partitions = t.state.completeState(), nil
 	if t.nextProducerID != noID {
 		next.renewProducer(t.nextProducerID)
 	}
@@ -240,9 +240,9 @@ func (c *core) complete(t *transaction) {
 	})
 }
 
-// timeouts aborts the transactions that have been open for longer than their timeout. Their epoch is raised, so that further
+// abortTimedOut aborts the transactions that have been open for longer than their timeout. Their epoch is raised, so that further
 // requests from the producer are rejected.
-func (c *core) timeouts() {
+func (c *core) abortTimedOut() {
 	for _, t := range c.transactions {
 		c.endDeferred(t)
 		if c.nowMs-t.startMs > int64(t.timeoutMs) {
@@ -254,12 +254,12 @@ func (c *core) timeouts() {
 // timeOut aborts a transaction if it is open and nothing else is being decided for it.
 func (c *core) timeOut(t *transaction) {
 	if t.state == Ongoing && !t.writing {
-		c.fence(t, true, func(protocol.ErrorCode) {})
+		c.fenceProducer(t, true, func(protocol.ErrorCode) {})
 	}
 }
 
-// expire removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
-func (c *core) expire() {
+// expireIDs removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
+func (c *core) expireIDs() {
 	for _, t := range c.transactions {
 		if t.writing || t.state != Empty && !t.state.isCompleted() || c.nowMs-t.lastUpdateMs <= c.cfg.IDExpiration.Milliseconds() {
 			continue
@@ -270,13 +270,13 @@ func (c *core) expire() {
 			if code == protocol.None {
 				delete(c.transactions, t.id)
 			}
-			c.resume(t)
+			c.resumeDeferred(t)
 		}})
 	}
 }
 
-// loaded sends the markers of transactions that an earlier coordinator had decided but not completed.
-func (c *core) loaded() {
+// resendMarkers sends the markers of transactions that an earlier coordinator had decided but not completed.
+func (c *core) resendMarkers() {
 	for _, t := range c.transactions {
 		if t.state.isPrepared() {
 			c.sendMarkers(t)

@@ -35,7 +35,7 @@ func (h *Handlers) OpenTransactions() (open []hanging.Transaction) {
 // FindHanging asks the coordinators which of the candidates hang; see [hanging.Find]. The candidates come from an earlier
 // call of OpenTransactions.
 func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Found, error) {
-	ctx, cancel := context.WithTimeout(h.Done, findTimeout)
+	ctx, cancel := context.WithTimeout(h.Ctx, findTimeout)
 	defer cancel()
 	conns := map[int32]brokerclient.Connection{}
 	defer func() {

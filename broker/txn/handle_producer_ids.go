@@ -29,9 +29,9 @@ func newProducerIDs(c *request.Context, epoch func() int64) *producerIDs {
 // producerIDPatience is how long a producer waits for an id while the controller is unavailable.
 const producerIDPatience = 30 * time.Second
 
-// take returns a producer id that has never been used. Every error wraps COORDINATOR_LOAD_IN_PROGRESS, whatever the cause,
+// nextID returns a producer id that has never been used. Every error wraps COORDINATOR_LOAD_IN_PROGRESS, whatever the cause,
 // because older Java clients retry after this code and give up after most others.
-func (p *producerIDs) take(ctx context.Context) (int64, error) {
+func (p *producerIDs) nextID(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, producerIDPatience)
 	defer cancel()
 	select {
@@ -96,6 +96,6 @@ func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRe
 		return -1, -1, protocol.ErrInvalidRequest
 	}
 	// Only transactional producers can continue from an existing epoch. Other producers get a new id, as in Apache Kafka.
-	id, err := h.ids.take(r.Context())
+	id, err := h.ids.nextID(r.Context())
 	return id, 0, err
 }

@@ -112,7 +112,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 	}
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	image := h.Image()
-	left := counter(len(req.Transactions), func() { r.Reply(resp) })
+	left := countdown(len(req.Transactions), func() { r.Reply(resp) })
 	for i := range req.Transactions {
 		asked, out := &req.Transactions[i], &resp.Transactions[i]
 		out.TransactionalID = asked.TransactionalID
@@ -194,9 +194,9 @@ func isOfBroker(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })
 }
 
-// counter returns a function that calls done on its (n+1)th call. Each of n operations calls the function when it finishes,
+// countdown returns a function that calls done on its (n+1)th call. Each of n operations calls the function when it finishes,
 // and the caller calls it once more after starting them all. So done runs even if n is 0.
-func counter(n int, done func()) func() {
+func countdown(n int, done func()) func() {
 	var left atomic.Int64
 	left.Store(int64(n) + 1)
 	return func() {
@@ -378,8 +378,8 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	request.Exempt(r)
-	left := counter(count, func() { r.Reply(resp) })
+	request.ExemptFromQuota(r)
+	left := countdown(count, func() { r.Reply(resp) })
 	for i, m := range req.Markers {
 		marker := Marker{ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Commit: m.Committed,
 			CoordinatorEpoch: m.CoordinatorEpoch, TransactionVersion: int16(m.TransactionVersion)}

@@ -17,7 +17,7 @@ import (
 type HandlerOptions struct {
 	Config Config
 	Logger *slog.Logger // the coordinator's logger
-	Peers  *brokerclient.Peers
+	Peers  *brokerclient.Pool
 	// Groups receives the offsets that are committed in a transaction, and is notified when the transaction ends.
 	Groups        *group.Coordinator
 	GroupHandlers *group.Handlers
@@ -46,7 +46,7 @@ func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h.verifications = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
 		Together: mayAskTogether})
 	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
-		ProducerID: h.ids.take, Logger: opts.Logger, Clock: c.Clock})
+		ProducerID: h.ids.nextID, Logger: opts.Logger, Clock: c.Clock})
 	return h
 }
 

@@ -54,7 +54,7 @@ func (c *core) initProducerID(e initEvent) {
 			answer(refused(protocol.ErrProducerFenced))
 			return
 		}
-		c.fence(t, isOwner, func(code protocol.ErrorCode) {
+		c.fenceProducer(t, isOwner, func(code protocol.ErrorCode) {
 			if code == protocol.None {
 				code = protocol.ErrConcurrentTransactions // until the markers are written
 			}

@@ -26,11 +26,11 @@ func (awayStore) AllocateProducerIDs(ctx context.Context, _ int32, _ int64) (met
 func TestProducerComesAgainForAnID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := newProducerIDs(&request.Context{Metadata: awayStore{}}, func() int64 { return 1 })
-		if _, err := ids.take(t.Context()); request.CodeOf(err) != protocol.ErrCoordinatorLoadInProgress {
+		if _, err := ids.nextID(t.Context()); request.CodeOf(err) != protocol.ErrCoordinatorLoadInProgress {
 			t.Errorf("while the controller is away: %v", err)
 		}
 		ids.turn <- struct{}{}
-		if _, err := ids.take(t.Context()); request.CodeOf(err) != protocol.ErrCoordinatorLoadInProgress {
+		if _, err := ids.nextID(t.Context()); request.CodeOf(err) != protocol.ErrCoordinatorLoadInProgress {
 			t.Errorf("while another one is asking for ids: %v", err)
 		}
 	})
@@ -45,7 +45,7 @@ func TestProducersWaitTogetherForIDs(t *testing.T) {
 		refused := make(chan error, count)
 		for range count {
 			go func() {
-				_, err := ids.take(t.Context())
+				_, err := ids.nextID(t.Context())
 				refused <- err
 			}()
 		}

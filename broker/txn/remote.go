@@ -127,7 +127,7 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 		}
 	}
 	if err != nil {
-		if skipped, ok := h.Refusals.Say("", "ask about transactions", "", time.Now()); ok {
+		if skipped, ok := h.Refusals.Allow("", "ask about transactions", "", time.Now()); ok {
 			h.Logger.Warn("Cannot send a transaction request to another broker", "err", err, "repeated", skipped)
 		}
 	}

@@ -136,7 +136,7 @@ func (c *Coordinator) Describe(id string) (Description, protocol.ErrorCode) {
 	}
 	var found *transaction
 	var d Description
-	code = partition.Look(func(s *shard) {
+	code = partition.Inspect(func(s *shard) {
 		if found = s.core.get(id); found != nil {
 			d = found.describe()
 		}
@@ -152,7 +152,7 @@ func (c *Coordinator) Describe(id string) (Description, protocol.ErrorCode) {
 func (c *Coordinator) List(keep func(*Description) bool) ([]Description, protocol.ErrorCode) {
 	var list []Description
 	for _, p := range c.Partitions() {
-		code := p.Look(func(s *shard) {
+		code := p.Inspect(func(s *shard) {
 			for _, t := range s.core.transactions {
 				if t.epoch == noID {
 					continue

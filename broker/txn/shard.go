@@ -74,7 +74,7 @@ func (w *write) Transaction() *coordinator.Transaction { return nil }
 
 // send sends a marker to each of its partitions and reports every outcome to the core, which retries the markers that
 // failed.
-func (s *shard) send(m markers) {
+func (s *shard) send(m markerRequest) {
 	for _, p := range m.partitions.all() {
 		s.coordinator.markers.WriteMarker(p, m.marker, func(err error) {
 			if err != nil && s.coordinator.warnings.Allow() {

@@ -39,8 +39,8 @@ func preparedFor(commit bool) State {
 	return PrepareAbort
 }
 
-// completed returns the Complete state that follows the Prepare state s.
-func (s State) completed() State {
+// completeState returns the Complete state that follows the Prepare state s.
+func (s State) completeState() State {
 	if s == PrepareCommit {
 		return CompleteCommit
 	}

@@ -37,11 +37,13 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// failed wraps err with what was attempted. It returns nil if err is nil.
-func failed(err error, format string, args ...any) error { return refused(err, "", format, args...) }
+// wrapError wraps err with what was attempted. It returns nil if err is nil.
+func wrapError(err error, format string, args ...any) error {
+	return wrapBrokerError(err, "", format, args...)
+}
 
-// refused is like failed, with the message that a broker has sent with the error.
-func refused(err error, message, format string, args ...any) error {
+// wrapBrokerError is like failed, with the message that a broker has sent with the error.
+func wrapBrokerError(err error, message, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -73,7 +75,7 @@ func (c *Cluster) metadata(ctx context.Context) (kadm.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	m, err := c.admin().Metadata(ctx)
-	return m, failed(err, "cannot list topics")
+	return m, wrapError(err, "cannot list topics")
 }
 
 // chooseTopics returns the names that match any of the patterns, in order. Each pattern must match a name.
@@ -84,7 +86,7 @@ func chooseTopics(names, patterns []string) ([]string, error) {
 		for _, name := range names {
 			matches, err := path.Match(pattern, name)
 			if err != nil {
-				return nil, failed(err, "%q is not a valid pattern", pattern)
+				return nil, wrapError(err, "%q is not a valid pattern", pattern)
 			}
 			if matches {
 				chosen = append(chosen, name)
@@ -112,11 +114,11 @@ func (c *Cluster) describeTopics(ctx context.Context, all kadm.TopicDetails, nam
 	defer cancel()
 	described, err := c.admin().DescribeTopicConfigs(ctx, names...)
 	if err != nil {
-		return nil, nil, failed(err, "cannot read settings")
+		return nil, nil, wrapError(err, "cannot read settings")
 	}
 	for _, d := range described {
 		detail := all[d.Name]
-		if err := errors.Join(failed(detail.Err, "cannot read topic %s", d.Name), refused(d.Err, d.ErrMessage, "cannot read the settings of %s", d.Name)); err != nil {
+		if err := errors.Join(wrapError(detail.Err, "cannot read topic %s", d.Name), wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s", d.Name)); err != nil {
 			return nil, nil, err
 		}
 		t := Topic{Name: d.Name, Partitions: int32(len(detail.Partitions))}
@@ -156,7 +158,7 @@ func (c *Cluster) offsets(ctx context.Context, topic string, list func(context.C
 	defer cancel()
 	listed, err := list(ctx, topic)
 	if err != nil {
-		return nil, failed(err, "cannot list the offsets of %s", topic)
+		return nil, wrapError(err, "cannot list the offsets of %s", topic)
 	}
 	offsets := make([]int64, max(len(listed[topic]), 1))
 	for p := range offsets {
@@ -165,7 +167,7 @@ func (c *Cluster) offsets(ctx context.Context, topic string, list func(context.C
 			o.Err = kerr.UnknownTopicOrPartition
 		}
 		if o.Err != nil {
-			return nil, failed(o.Err, "cannot read %s-%d", topic, p)
+			return nil, wrapError(o.Err, "cannot read %s-%d", topic, p)
 		}
 		offsets[p] = o.Offset
 	}
@@ -229,7 +231,7 @@ func (c *Cluster) read(ctx context.Context, ranges []records.Range, options reco
 		return nil
 	})
 	if unread, ok := errors.AsType[*records.ReadError](err); ok {
-		return failed(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+		return wrapError(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
 	}
 	return err
 }

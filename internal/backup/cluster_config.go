@@ -68,17 +68,17 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 	defer cancel()
 	defaults, err := source.admin().DescribeBrokerConfigs(ctx)
 	if err != nil {
-		return nil, failed(err, "cannot read settings")
+		return nil, wrapError(err, "cannot read settings")
 	}
 	for _, d := range defaults {
 		if d.Err != nil {
-			return nil, refused(d.Err, d.ErrMessage, "cannot read the settings for all brokers")
+			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings for all brokers")
 		}
 		c.Settings, warnings = portableSettings(d.Configs, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
 	quotas, err := source.admin().DescribeClientQuotas(ctx, false, nil)
 	if err != nil {
-		return nil, failed(err, "cannot read quotas")
+		return nil, wrapError(err, "cannot read quotas")
 	}
 	for _, q := range quotas {
 		saved := Quota{Entity: map[string]*string{}, Values: map[string]float64{}}
@@ -96,7 +96,7 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 			c.Users = append(c.Users, User{u.User, credential.Mechanism.String(), credential.Iterations})
 		}
 	}
-	return warnings, failed(err, "cannot list users")
+	return warnings, wrapError(err, "cannot list users")
 }
 
 // acls returns all ACLs. The error wraps kerr.SecurityDisabled if the cluster has no authorizer.
@@ -113,7 +113,7 @@ func (c *Cluster) acls(ctx context.Context) (all []ACL, err error) {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, failed(err, "cannot list ACLs")
+		return nil, wrapError(err, "cannot list ACLs")
 	}
 	for _, r := range resp.Resources {
 		for _, e := range r.ACLs {
@@ -151,7 +151,7 @@ func (c *Cluster) missingACLs(ctx context.Context, wanted []ACL) (missing []ACL,
 	}
 	for _, a := range wanted {
 		if err := a.Binding().Validate(); err != nil {
-			return nil, failed(err, "cannot restore the ACL %v", a)
+			return nil, wrapError(err, "cannot restore the ACL %v", a)
 		}
 		if !exists[*a.Binding()] {
 			missing = append(missing, a)
@@ -211,11 +211,11 @@ func (c *Cluster) sendACLs(ctx context.Context, some []ACL) error {
 	}
 	resp, err := req.RequestWith(ctx, c.Client)
 	if err != nil {
-		return failed(err, "cannot create ACLs")
+		return wrapError(err, "cannot create ACLs")
 	}
 	for i, r := range resp.Results[:min(len(resp.Results), len(some))] {
 		if r.ErrorCode != 0 {
-			return refused(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")), "cannot create the ACL %v", some[i])
+			return wrapBrokerError(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")), "cannot create the ACL %v", some[i])
 		}
 	}
 	return nil
@@ -242,9 +242,9 @@ func (c *Cluster) setQuotas(ctx context.Context, quotas []Quota, validateOnly bo
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	results, err := alter(ctx, entries)
-	errs := []error{failed(err, "cannot set quotas")}
+	errs := []error{wrapError(err, "cannot set quotas")}
 	for _, r := range results {
-		errs = append(errs, refused(r.Err, r.ErrMessage, "cannot set the quota of %s", r.Entity))
+		errs = append(errs, wrapBrokerError(r.Err, r.ErrMessage, "cannot set the quota of %s", r.Entity))
 	}
 	return errors.Join(errs...)
 }
@@ -271,8 +271,8 @@ func (c *Cluster) setDefaults(ctx context.Context, settings map[string]string, v
 func alterError(results kadm.AlterConfigsResponses, err error, resource string) error {
 	for _, r := range results {
 		if r.Err != nil {
-			return refused(r.Err, r.ErrMessage, "cannot change the settings of %s", resource)
+			return wrapBrokerError(r.Err, r.ErrMessage, "cannot change the settings of %s", resource)
 		}
 	}
-	return failed(err, "cannot change the settings of %s", resource)
+	return wrapError(err, "cannot change the settings of %s", resource)
 }

@@ -97,7 +97,7 @@ func (p *Plan) surveyCopy(ctx context.Context, source *Cluster, topic Topic, opt
 	}
 	t.Partitions = int32(len(ranges))
 	t.source = clusterSource(source, ranges, options.Max, t.masker)
-	if err := t.survey(ctx); err != nil {
+	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
 	if err := t.masker.checkUsed(); err != nil {

@@ -25,15 +25,15 @@ func (c *Cluster) committedOffsets(ctx context.Context, topic string) (offsets [
 	defer cancel()
 	groups, err := c.admin().ListGroups(ctx)
 	if err != nil {
-		return nil, failed(err, "cannot list groups")
+		return nil, wrapError(err, "cannot list groups")
 	}
 	for group, answer := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
 		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
-			return nil, failed(answer.Err, "cannot read the offsets of group %s", group)
+			return nil, wrapError(answer.Err, "cannot read the offsets of group %s", group)
 		}
 		for _, o := range answer.Fetched[topic] {
 			if o.Err != nil {
-				return nil, failed(o.Err, "cannot read the offset of group %s in %s-%d", group, topic, o.Partition)
+				return nil, wrapError(o.Err, "cannot read the offset of group %s in %s-%d", group, topic, o.Partition)
 			}
 			if o.At >= 0 {
 				offsets = append(offsets, Offset{group, o.Partition, o.At, o.Metadata})
@@ -59,7 +59,7 @@ func (c *Cluster) checkGroups(ctx context.Context, t *Topic) error {
 			return &Error{What: "cannot set offsets in " + t.Name, Why: "group " + o.Group + " has members", Advice: "Stop the group's consumers first."}
 		}
 	}
-	return failed(err, "cannot list groups")
+	return wrapError(err, "cannot list groups")
 }
 
 // commit commits offsets, and returns for how many groups it has done so.
@@ -78,7 +78,7 @@ func (c *Cluster) commit(ctx context.Context, topic string, offsets []Offset) (g
 		if err == nil {
 			groups++
 		}
-		errs = append(errs, failed(err, "cannot commit the offsets of group %s in %s", group, topic))
+		errs = append(errs, wrapError(err, "cannot commit the offsets of group %s in %s", group, topic))
 	}
 	return groups, errors.Join(errs...)
 }

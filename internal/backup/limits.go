@@ -14,16 +14,16 @@ import (
 
 const maxMessageBytes = "max.message.bytes"
 
-// limit is a setting of a topic that can refuse records which the source accepted: they are older now, and they may have
+// topicLimit is a setting of a topic that can refuse records which the source accepted: they are older now, and they may have
 // been compressed then.
-type limit struct {
+type topicLimit struct {
 	key        string
 	defaultKey string // the setting of brokers that is its default
 	needed     int64  // the least value that admits all records
 	raised     int64  // a value that admits them, and that is the same in each run
 }
 
-func (s *summary) limits(now time.Time) []limit {
+func (s *sourceSummary) neededLimits(now time.Time) []topicLimit {
 	const (
 		noLimit = 1 << 62
 		// A record gets older while the transfer runs.
@@ -31,7 +31,7 @@ func (s *summary) limits(now time.Time) []limit {
 	)
 	age := now.UnixMilli() - s.oldest + runTimeMs
 	lead := s.newest - now.UnixMilli()
-	return []limit{
+	return []topicLimit{
 		{maxMessageBytes, "message.max.bytes", int64(s.batchBytes), int64(max(s.batchBytes, 1<<20) + 1)},
 		{"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", age, noLimit},
 		{"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", lead, noLimit},
@@ -50,7 +50,7 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 		return nil
 	}
 	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
-	for _, l := range t.summary.limits(time.Now()) {
+	for _, l := range t.summary.neededLimits(time.Now()) {
 		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
 		if err != nil || l.key != maxMessageBytes && t.keepsNoTimestamps() {
 			continue // the target has no such limit

@@ -28,7 +28,7 @@ type MaskCount struct {
 // masker applies the [Masks] of one topic. A nil masker changes nothing.
 type masker struct {
 	topic      string
-	pseudonyms *pseudonyms
+	pseudonyms *pseudonymizer
 	rules      []*ruleUse
 	masksRest  bool // what no rule keeps is masked
 	records    int64
@@ -39,7 +39,7 @@ type masker struct {
 
 // ruleUse is a rule with what it has found.
 type ruleUse struct {
-	rule
+	maskRule
 	lastName string // the folded name of the field itself
 
 	// In the present record.
@@ -62,7 +62,7 @@ func (m *Masks) forTopic(topic string, source *Cluster) *masker {
 		// A rule that keeps something of one topic does not open the others.
 		k.masksRest = k.masksRest || r.keeps
 		if r.appliesTo(topic) {
-			k.rules = append(k.rules, &ruleUse{rule: r, lastName: r.folded[strings.LastIndexByte(r.folded, '.')+1:]})
+			k.rules = append(k.rules, &ruleUse{maskRule: r, lastName: r.folded[strings.LastIndexByte(r.folded, '.')+1:]})
 		}
 	}
 	return k
@@ -111,7 +111,7 @@ func (m *masker) warnings() (warnings []string) {
 	}
 	for _, r := range m.rules {
 		if r.firstNamesake != "" {
-			warnings = append(warnings, fmt.Sprintf("%s also has %s, which %s does not mask", m.topic, r.firstNamesake, r.flag()))
+			warnings = append(warnings, fmt.Sprintf("%s also has %s, which %s does not mask", m.topic, r.firstNamesake, r.flagText()))
 		}
 	}
 	return warnings
@@ -175,7 +175,7 @@ func (m *masker) isMasked(rules []*ruleUse, field string) bool {
 func (m *masker) maskHeaders(headers []kgo.RecordHeader) {
 	for i, h := range headers {
 		if h.Value != nil && m.isMasked(m.rulesOf("header"), h.Key) {
-			headers[i].Value = []byte(m.pseudonyms.word(h.Value))
+			headers[i].Value = []byte(m.pseudonyms.replaceWord(h.Value))
 		}
 	}
 }
@@ -192,7 +192,7 @@ func (m *masker) maskPart(ctx context.Context, part string, data []byte) ([]byte
 			r.isFound = true
 		}
 		if m.isMasked(rules, "") {
-			return []byte(m.pseudonyms.word(data)), nil
+			return []byte(m.pseudonyms.replaceWord(data)), nil
 		}
 		return data, nil
 	}
@@ -274,7 +274,7 @@ func (m *masker) maskValue(rules []*ruleUse, v any, field string) any {
 		return v
 	}
 	if m.isMasked(rules, field) {
-		return m.pseudonyms.scalar(v)
+		return m.pseudonyms.replaceScalar(v)
 	}
 	noteNamesakes(rules, v, field)
 	return v

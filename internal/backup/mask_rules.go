@@ -12,12 +12,12 @@ import (
 // Masks says which parts of records a copy replaces. A part is replaced if a rule masks it. If any rule keeps a part,
 // each key, value and header is replaced too, as far as no rule keeps it.
 type Masks struct {
-	pseudonyms pseudonyms
-	rules      []rule
+	pseudonyms pseudonymizer
+	rules      []maskRule
 }
 
-// rule names a part of a record: the whole key or value, a field of one, or a header.
-type rule struct {
+// maskRule names a part of a record: the whole key or value, a field of one, or a header.
+type maskRule struct {
 	text   string // as the user wrote it
 	keeps  bool
 	topics string // a pattern
@@ -35,18 +35,18 @@ func ParseMasks(mask, keep []string) (*Masks, error) {
 	m := &Masks{}
 	rand.Read(m.pseudonyms.key[:])
 	for i, text := range slices.Concat(mask, keep) {
-		r := rule{text: text, keeps: i >= len(mask), topics: "*"}
+		r := maskRule{text: text, keeps: i >= len(mask), topics: "*"}
 		if topics, rest, ok := strings.Cut(text, ":"); ok && r.parsePart(rest) {
 			r.topics = topics
 		} else if !r.parsePart(text) {
-			return nil, fmt.Errorf("%s: want value, key, value.FIELD.FIELD, key.FIELD or header.NAME, optionally after a topic and a colon", r.flag())
+			return nil, fmt.Errorf("%s: want value, key, value.FIELD.FIELD, key.FIELD or header.NAME, optionally after a topic and a colon", r.flagText())
 		}
 		m.rules = append(m.rules, r)
 	}
 	return m, nil
 }
 
-func (r *rule) parsePart(text string) (ok bool) {
+func (r *maskRule) parsePart(text string) (ok bool) {
 	var hasField bool
 	r.part, r.field, hasField = strings.Cut(text, ".")
 	r.folded = foldName(r.field)
@@ -56,7 +56,7 @@ func (r *rule) parsePart(text string) (ok bool) {
 	return (r.part == "key" || r.part == "value") && !(hasField && strings.Contains("."+r.field+".", ".."))
 }
 
-func (r *rule) flag() string {
+func (r *maskRule) flagText() string {
 	if r.keeps {
 		return "--keep " + r.text
 	}
@@ -75,7 +75,7 @@ func foldName(name string) string {
 
 // covers reports whether the rule names a field or header, or a field that contains it. Doubt goes against the data: a rule
 // that masks takes any spelling, and one that keeps takes only its own.
-func (r *rule) covers(field, folded string) bool {
+func (r *maskRule) covers(field, folded string) bool {
 	name := r.field
 	if !r.keeps {
 		name, field = r.folded, folded
@@ -84,7 +84,7 @@ func (r *rule) covers(field, folded string) bool {
 	return ok && (r.field == "" || rest == "" || rest[0] == '.' && r.part != "header")
 }
 
-func (r *rule) appliesTo(topic string) bool {
+func (r *maskRule) appliesTo(topic string) bool {
 	matches, _ := path.Match(r.topics, topic) // checkTopics refuses a pattern that is not valid
 	return matches
 }
@@ -96,7 +96,7 @@ func (m *Masks) checkTopics(topics []string) error {
 	}
 	for _, r := range m.rules {
 		if !slices.ContainsFunc(topics, r.appliesTo) {
-			return &Error{What: "cannot use " + r.flag(), Why: "it matches none of the topics that are copied"}
+			return &Error{What: "cannot use " + r.flagText(), Why: "it matches none of the topics that are copied"}
 		}
 	}
 	return nil

@@ -10,26 +10,26 @@ import (
 	"strings"
 )
 
-// pseudonyms makes replacements that reveal nothing about the originals. Equal values get equal replacements, so related
+// pseudonymizer makes replacements that reveal nothing about the originals. Equal values get equal replacements, so related
 // records stay related.
-type pseudonyms struct {
+type pseudonymizer struct {
 	key [32]byte // random HMAC key from which the replacements are derived
 }
 
-// scalar returns a replacement of the same JSON type for a string, a number or a boolean.
-func (m *pseudonyms) scalar(v any) any {
+// replaceScalar returns a replacement of the same JSON type for a string, a number or a boolean.
+func (m *pseudonymizer) replaceScalar(v any) any {
 	switch v := v.(type) {
 	case string:
-		return m.word([]byte(v))
+		return m.replaceWord([]byte(v))
 	case json.Number:
-		return json.Number(strconv.FormatInt(m.number(v.String()), 10))
+		return json.Number(strconv.FormatInt(m.replaceNumber(v.String()), 10))
 	}
 	return false
 }
 
-// number returns the replacement of a number. Distinct integers must stay distinct, because compaction keeps only one record
+// replaceNumber returns the replacement of a number. Distinct integers must stay distinct, because compaction keeps only one record
 // per key. A 32-bit integer maps to another 32-bit integer with the same sign; a larger integer maps to a 53-bit one.
-func (m *pseudonyms) number(text string) int64 {
+func (m *pseudonymizer) replaceNumber(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 32)
 	switch {
 	case strings.ContainsAny(text, ".eE"):
@@ -44,7 +44,7 @@ func (m *pseudonyms) number(text string) int64 {
 
 // permute is a permutation of the 31-bit numbers. It applies a 32-bit Feistel network repeatedly until the result fits in 31
 // bits.
-func (m *pseudonyms) permute(n uint32) uint32 {
+func (m *pseudonymizer) permute(n uint32) uint32 {
 	for {
 		for round := range byte(4) {
 			n = n<<16 | (n>>16 ^ uint32(binary.BigEndian.Uint16(m.digest([]byte{round, byte(n >> 8), byte(n)}))))
@@ -55,9 +55,11 @@ func (m *pseudonyms) permute(n uint32) uint32 {
 	}
 }
 
-func (m *pseudonyms) word(b []byte) string { return "masked-" + hex.EncodeToString(m.digest(b)[:8]) }
+func (m *pseudonymizer) replaceWord(b []byte) string {
+	return "masked-" + hex.EncodeToString(m.digest(b)[:8])
+}
 
-func (m *pseudonyms) digest(b []byte) []byte {
+func (m *pseudonymizer) digest(b []byte) []byte {
 	h := hmac.New(sha256.New, m.key[:])
 	h.Write(b)
 	return h.Sum(nil)

@@ -49,7 +49,7 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 		switch {
 		case saved.File != "":
 			t.source = fileSource(dir, saved)
-			if err := t.survey(ctx); err != nil {
+			if err := t.scanSource(ctx); err != nil {
 				return nil, err
 			}
 		case saved.Name == metadata.SchemasTopic:

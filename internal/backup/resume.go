@@ -103,7 +103,7 @@ func (c *prefixCheck) addTarget(r *kgo.Record) {
 		c.hasGaps = true
 	}
 	c.targetNext = r.Offset + 1
-	c.digest(c.target, r)
+	c.hashRecord(c.target, r)
 }
 
 func (c *prefixCheck) addSource(r *kgo.Record) {
@@ -118,7 +118,7 @@ func (c *prefixCheck) addSource(r *kgo.Record) {
 	delete(c.unexplained, string(r.Key))
 	switch {
 	case len(c.gaps) == 0 || offset < c.gaps[0][0]:
-		c.digest(c.source, r)
+		c.hashRecord(c.source, r)
 	case r.Value != nil:
 		c.unexplained[string(r.Key)] = true
 	}
@@ -128,8 +128,8 @@ func (c *prefixCheck) matches(isCompacted bool) bool {
 	return (isCompacted || !c.hasGaps) && len(c.unexplained) == 0 && bytes.Equal(c.target.Sum(nil), c.source.Sum(nil))
 }
 
-// digest adds a record to a hash, in a form that no other sequence of records has.
-func (c *prefixCheck) digest(h hash.Hash, r *kgo.Record) {
+// hashRecord adds a record to a hash, in a form that no other sequence of records has.
+func (c *prefixCheck) hashRecord(h hash.Hash, r *kgo.Record) {
 	number := func(n int64) { h.Write(binary.AppendVarint(nil, n)) }
 	field := func(b []byte) {
 		if b == nil {

@@ -102,7 +102,7 @@ func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []int) ([
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	e := &exporter{source: c, seen: map[sr.SubjectVersion]bool{}}
+	e := &schemaExporter{source: c, seen: map[sr.SubjectVersion]bool{}}
 	registry, err := c.Registry()
 	if e.registry = registry; registry != nil {
 		err = e.addTopic(ctx, topic, ids)
@@ -113,15 +113,15 @@ func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []int) ([
 	return e.schemas, nil
 }
 
-// exporter collects schemas, each after those that it refers to.
-type exporter struct {
+// schemaExporter collects schemas, each after those that it refers to.
+type schemaExporter struct {
 	source   *Cluster
 	registry *sr.Client
 	seen     map[sr.SubjectVersion]bool
 	schemas  []Schema
 }
 
-func (e *exporter) addTopic(ctx context.Context, topic string, ids []int) error {
+func (e *schemaExporter) addTopic(ctx context.Context, topic string, ids []int) error {
 	for _, subject := range []string{topic + "-key", topic + "-value"} {
 		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
 		versions, err := e.registry.SubjectVersions(sr.WithParams(limited, sr.ShowDeleted), subject)
@@ -149,7 +149,7 @@ func (e *exporter) addTopic(ctx context.Context, topic string, ids []int) error 
 	return nil
 }
 
-func (e *exporter) add(ctx context.Context, v sr.SubjectVersion) error {
+func (e *schemaExporter) add(ctx context.Context, v sr.SubjectVersion) error {
 	if e.seen[v] {
 		return nil
 	}
@@ -315,7 +315,7 @@ func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
 		err := registry.DeleteSchema(limited, s.Subject, s.Version, sr.SoftDelete)
 		cancel()
 		if err != nil {
-			return failed(err, "cannot mark version %d of %s as deleted", s.Version, s.Subject)
+			return wrapError(err, "cannot mark version %d of %s as deleted", s.Version, s.Subject)
 		}
 	}
 	return nil

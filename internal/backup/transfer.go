@@ -32,7 +32,7 @@ type transfer struct {
 	advice     string  // what to do about an existing topic that cannot be used
 	masker     *masker // counts what the source masks; nil without masks
 
-	summary summary // set by survey
+	summary sourceSummary // set by survey
 
 	// Set by check.
 	exists   bool
@@ -41,8 +41,8 @@ type transfer struct {
 	present  map[int32]int64   // by partition: how many of the source's records the target has
 }
 
-// summary is what the checks need to know about the records of a source.
-type summary struct {
+// sourceSummary is what the checks need to know about the records of a source.
+type sourceSummary struct {
 	records        int64
 	byPartition    map[int32]int64
 	batchBytes     int   // of the largest record; see records.BatchBytes
@@ -51,8 +51,8 @@ type summary struct {
 	ids            schemaIDs
 }
 
-// survey reads all records of the source once.
-func (t *transfer) survey(ctx context.Context) error {
+// scanSource reads all records of the source once.
+func (t *transfer) scanSource(ctx context.Context) error {
 	s := &t.summary
 	s.byPartition = map[int32]int64{}
 	return t.source(ctx, func(r *kgo.Record) error {
@@ -218,7 +218,7 @@ func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string
 	defer cancel()
 	results, err := create(ctx, t.Partitions, t.Replicas, configs, t.Name)
 	if err != nil {
-		return nil, failed(err, "cannot create %s", t.Name)
+		return nil, wrapError(err, "cannot create %s", t.Name)
 	}
 	result, ok := results[t.Name]
 	if !ok {
@@ -227,7 +227,7 @@ func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string
 	for key, config := range result.Configs {
 		settings[key] = config.MaybeValue()
 	}
-	return settings, refused(result.Err, result.ErrMessage, "cannot create %s", t.Name)
+	return settings, wrapBrokerError(result.Err, result.ErrMessage, "cannot create %s", t.Name)
 }
 
 // topicSettings returns the settings that are in force for a topic.
@@ -238,11 +238,11 @@ func (c *Cluster) topicSettings(ctx context.Context, topic string) (map[string]s
 	settings := map[string]string{}
 	for _, d := range described {
 		if d.Err != nil {
-			return nil, refused(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", topic)
+			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", topic)
 		}
 		for _, config := range d.Configs {
 			settings[config.Key] = config.MaybeValue()
 		}
 	}
-	return settings, failed(err, "cannot read the settings of %s in the target", topic)
+	return settings, wrapError(err, "cannot read the settings of %s in the target", topic)
 }

@@ -52,7 +52,7 @@ func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error)
 		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
 	)...)
 	if err != nil {
-		return nil, failed(err, "cannot write to %s", topic)
+		return nil, wrapError(err, "cannot write to %s", topic)
 	}
 	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: max(target.Timeout, flushTimeout), contiguousEnd: map[int32]int64{}}, nil
 }
@@ -65,7 +65,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	}
 	w.unanswered.Add(1)
 	// A record has no context of its own that could end before that of a later record.
-	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.answered)
+	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
 	w.bufferedBytes += size
 	w.bufferedRecords++
 	if w.bufferedBytes < flushBytes && w.bufferedRecords < flushRecords {
@@ -74,7 +74,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	return w.flush(ctx)
 }
 
-func (w *writer) answered(r *kgo.Record, err error) {
+func (w *writer) onAcknowledged(r *kgo.Record, err error) {
 	defer w.unanswered.Done()
 	if err != nil {
 		w.err = cmp.Or(w.err, err)
@@ -105,7 +105,7 @@ func (w *writer) flush(ctx context.Context) error {
 }
 
 func (w *writer) failure(err error) error {
-	return failed(err, "cannot write to %s in the target", w.topic)
+	return wrapError(err, "cannot write to %s in the target", w.topic)
 }
 
 // close drops the records that are not sent yet. No record is unanswered afterwards.

@@ -106,7 +106,7 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	}
 	gone := b.plan.noteDown(s, now, replaceAfter)
 	copying := slices.IndexFunc(s.Partitions, func(p ops.Partition) bool { return isCopying(s, &p) })
-	if len(replacements(s, gone, nil)) == 0 {
+	if len(replacementMoves(s, gone, nil)) == 0 {
 		b.plan.heldSince = time.Time{}
 		if copying >= 0 || len(gone) > 0 || !b.plan.wantsBalance(s, now) {
 			return copying >= 0, nil
@@ -117,7 +117,7 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 		return false, err
 	}
 	s.SetSizes(ops.LargestReplicas(replicas))
-	moves, why := replacements(s, gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
+	moves, why := replacementMoves(s, gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
 	if len(gone) == 0 {
 		if b.plan.needsPlan(s) {
 			if err := cluster.SetLoads(ctx, s, now); err != nil {

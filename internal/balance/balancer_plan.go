@@ -72,8 +72,8 @@ func isCopying(s *ops.State, p *ops.Partition) bool {
 	return p.Moving && s.IsLive(p.Leader) && (len(behind) == 0 || slices.ContainsFunc(behind, s.IsLive))
 }
 
-// receivers returns the brokers that may get replicas.
-func receivers(s *ops.State) (ids []int32) {
+// eligibleBrokers returns the brokers that may get replicas.
+func eligibleBrokers(s *ops.State) (ids []int32) {
 	for _, b := range s.Brokers {
 		if b.Live && !slices.Contains(s.Excluded(), b.ID) {
 			ids = append(ids, b.ID)
@@ -88,13 +88,13 @@ func (p *autoPlan) wantsBalance(s *ops.State, now time.Time) bool {
 	if len(p.downSince) > 0 || slices.ContainsFunc(s.Partitions, func(t ops.Partition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
 		return false
 	}
-	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, receivers(s))
+	return len(p.moves) > 0 || now.Sub(p.made) >= planInterval || !slices.Equal(p.brokers, eligibleBrokers(s))
 }
 
 // needsPlan reports whether a new plan is needed: the last plan has no moves left, or the set of brokers that may receive
 // replicas has changed.
 func (p *autoPlan) needsPlan(s *ops.State) bool {
-	return len(p.moves) == 0 || !slices.Equal(p.brokers, receivers(s))
+	return len(p.moves) == 0 || !slices.Equal(p.brokers, eligibleBrokers(s))
 }
 
 // balance returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
@@ -103,7 +103,7 @@ func (p *autoPlan) balance(s *ops.State, now time.Time) []ops.Move {
 		plan := NewPlan(s.Brokers, s.Partitions, s.Excluded()...)
 		plan.BalanceReplicas()
 		plan.BalanceLeaders()
-		p.moves, p.made, p.brokers = plan.Moves(), now, receivers(s)
+		p.moves, p.made, p.brokers = plan.Moves(), now, eligibleBrokers(s)
 	}
 	// Drop the move of a partition that was deleted or whose replicas have changed since the plan was made. In the second
 	// case, either this plan or an operator has already moved it.
@@ -126,16 +126,16 @@ func isOutdated(s *ops.State, later *ops.State, moves []ops.Move) bool {
 		t, known := later.Find(m.Topic, m.Partition)
 		return !known || !slices.Equal(t.Replicas, m.From)
 	}
-	return !slices.Equal(receivers(s), receivers(later)) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
+	return !slices.Equal(eligibleBrokers(s), eligibleBrokers(later)) || slices.ContainsFunc(later.Partitions, hasBegun) || slices.ContainsFunc(moves, hasChanged)
 }
 
-// replacements returns the moves that re-create the replicas of the brokers in gone on other brokers. It skips partitions
+// replacementMoves returns the moves that re-create the replicas of the brokers in gone on other brokers. It skips partitions
 // without a live leader, because there is no broker to copy their records from. room holds the free bytes of each data
 // directory, by broker. A broker with too little space for a replica is chosen only if no broker has enough; nextMoves does
 // not start such a move.
-func replacements(s *ops.State, gone []int32, room map[int32][]int64) []ops.Move {
+func replacementMoves(s *ops.State, gone []int32, room map[int32][]int64) []ops.Move {
 	plan := NewPlan(s.Brokers, s.Partitions, s.Excluded()...)
-	_, copying, held := usage(s)
+	_, copying, held := usageByBroker(s)
 	plan.fits = func(t *ops.Partition, id int32) bool {
 		return len(room[id]) > 0 && t.Size <= slices.Min(room[id])/2 && keepsFifthFree(room[id], held[id], copying[id]+plan.gets[id]+t.Size)
 	}
@@ -148,9 +148,9 @@ func replacements(s *ops.State, gone []int32, room map[int32][]int64) []ops.Move
 	})
 }
 
-// usage returns three maps keyed by broker id: the number of partitions that the broker is copying for reassignments, the
+// usageByBroker returns three maps keyed by broker id: the number of partitions that the broker is copying for reassignments, the
 // total size of these partitions, and the total size of the broker's other replicas.
-func usage(s *ops.State) (partitions map[int32]int, bytes, held map[int32]int64) {
+func usageByBroker(s *ops.State) (partitions map[int32]int, bytes, held map[int32]int64) {
 	partitions, bytes, held = map[int32]int{}, map[int32]int64{}, map[int32]int64{}
 	for _, t := range s.Partitions {
 		for _, id := range t.Replicas {
@@ -178,7 +178,7 @@ func keepsFifthFree(room []int64, held, gets int64) bool {
 // free. Nothing is copied from or to a broker that has not reported its disk usage. Copies that are already running count
 // toward the limits, and their partitions are not moved again.
 func nextMoves(s *ops.State, moves []ops.Move, room map[int32][]int64) (next []ops.Move) {
-	partitions, bytes, held := usage(s)
+	partitions, bytes, held := usageByBroker(s)
 	for _, m := range moves {
 		t, _ := s.Find(m.Topic, m.Partition)
 		if isCopying(s, t) || slices.ContainsFunc(m.Added(), func(id int32) bool {

@@ -42,7 +42,7 @@ func TestReplacementsGoWhereThereIsRoom(t *testing.T) {
 	}
 	room := map[int32][]int64{1: {0}, 3: {400}, 4: {1 << 40}}
 	got := map[int32]int{}
-	for next := nextMoves(s, replacements(s, []int32{2}, room), room); len(next) > 0; next = nextMoves(s, replacements(s, []int32{2}, room), room) {
+	for next := nextMoves(s, replacementMoves(s, []int32{2}, room), room); len(next) > 0; next = nextMoves(s, replacementMoves(s, []int32{2}, room), room) {
 		for _, m := range next {
 			s.Partitions[m.Partition].Replicas = m.To
 			got[m.To[1]]++

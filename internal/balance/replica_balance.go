@@ -324,7 +324,7 @@ func (p *Plan) BalanceLeaders() {
 			if d := inTopic[first] - inTopic[least]; d > 1 || d == 1 && p.preferred[first]-p.preferred[least] > 1 {
 				inTopic[first]--
 				inTopic[least]++
-				p.prefer(t, least)
+				p.setPreferredLeader(t, least)
 				changed = true
 			}
 		}

@@ -25,8 +25,8 @@ type loadBalancer struct {
 	allows func(i, j int, from, to int32) bool
 }
 
-// even makes exchanges until no two brokers differ by more than a fifth of the mean load, or until no exchange helps.
-func (b *loadBalancer) even() {
+// levelLoads makes exchanges until no two brokers differ by more than a fifth of the mean load, or until no exchange helps.
+func (b *loadBalancer) levelLoads() {
 	var brokers []int32
 	var mean int64
 	for _, broker := range b.plan.brokers {
@@ -44,7 +44,7 @@ func (b *loadBalancer) even() {
 		slices.SortFunc(brokers, func(x, y int32) int { return cmp.Or(cmp.Compare(b.load[x], b.load[y]), cmp.Compare(x, y)) })
 		for _, from := range slices.Backward(brokers) {
 			for _, to := range brokers {
-				if b.load[from]-b.load[to] > slack && b.exchange(busy, from, to, slack/4) {
+				if b.load[from]-b.load[to] > slack && b.swapBestPair(busy, from, to, slack/4) {
 					return true
 				}
 			}
@@ -57,9 +57,9 @@ func (b *loadBalancer) even() {
 	}
 }
 
-// exchange swaps the pair of partitions that brings the loads of the two brokers closest together, and reports whether it
+// swapBestPair swaps the pair of partitions that brings the loads of the two brokers closest together, and reports whether it
 // made a swap. It makes none unless the higher of the two loads falls by at least leastGain bytes.
-func (b *loadBalancer) exchange(busy []int, from, to int32, leastGain int64) bool {
+func (b *loadBalancer) swapBestPair(busy []int, from, to int32, leastGain int64) bool {
 	partitions, difference := b.plan.partitions, b.load[from]-b.load[to]
 	busy = slices.DeleteFunc(slices.Clone(busy), func(i int) bool { return !b.mayGive(i, from, to) })
 	if len(busy) == 0 {
@@ -112,7 +112,7 @@ func (b *replicaBalancer) evenLoad() {
 			moved := partitions[i].Size - partitions[j].Size
 			return mayGet(from, -moved) && mayGet(to, moved)
 		},
-	}).even()
+	}).levelLoads()
 }
 
 // evenLeaderLoad swaps preferred leaders until the partitions that each broker leads have about the same total load. This
@@ -128,10 +128,10 @@ func (p *Plan) evenLeaderLoad(preferred map[string]map[int32]int) {
 			t := &p.partitions[i]
 			preferred[t.Topic][from]--
 			preferred[t.Topic][to]++
-			p.prefer(t, to)
+			p.setPreferredLeader(t, to)
 		},
 		count: func(i int, id int32) int { return preferred[p.partitions[i].Topic][id] },
-	}).even()
+	}).levelLoads()
 }
 
 // LeaderLoad returns the load of the partitions that each broker is the preferred leader of.

@@ -74,8 +74,8 @@ func (p *Plan) replace(t *ops.Partition, from, to int32) {
 	}
 }
 
-// prefer makes broker id the preferred leader of t, by swapping it to the front of the replica list.
-func (p *Plan) prefer(t *ops.Partition, id int32) {
+// setPreferredLeader makes broker id the preferred leader of t, by swapping it to the front of the replica list.
+func (p *Plan) setPreferredLeader(t *ops.Partition, id int32) {
 	i := slices.Index(t.Replicas, id)
 	p.preferred[t.Replicas[0]]--
 	p.preferred[id]++
@@ -102,7 +102,7 @@ func (p *Plan) Drain(id int32) (left []*ops.Partition) {
 		if !slices.Contains(t.Replicas, id) {
 			continue
 		}
-		to, ok := p.best(t, id)
+		to, ok := p.bestBrokerFor(t, id)
 		if !ok {
 			left = append(left, t)
 			continue
@@ -112,10 +112,10 @@ func (p *Plan) Drain(id int32) (left []*ops.Partition) {
 	return left
 }
 
-// best returns the broker that should get a new replica of t. It prefers brokers with room, then the rack with the fewest
+// bestBrokerFor returns the broker that should get a new replica of t. It prefers brokers with room, then the rack with the fewest
 // replicas of t, and then the broker with the fewest replicas. The parameter from is the broker whose replica is being
 // replaced, or -1 if a replica is being added.
-func (p *Plan) best(t *ops.Partition, from int32) (id int32, ok bool) {
+func (p *Plan) bestBrokerFor(t *ops.Partition, from int32) (id int32, ok bool) {
 	candidates := slices.DeleteFunc(slices.Clone(p.brokers), func(b ops.Broker) bool { return slices.Contains(t.Replicas, b.ID) })
 	if len(candidates) == 0 {
 		return -1, false
@@ -136,14 +136,14 @@ func (p *Plan) Place(t *ops.Partition, count int) bool {
 		if p.has(id) {
 			continue
 		}
-		if to, ok := p.best(t, id); ok {
+		if to, ok := p.bestBrokerFor(t, id); ok {
 			p.replace(t, id, to)
 		} else {
 			p.remove(t, id)
 		}
 	}
 	for len(t.Replicas) < count {
-		id, _ := p.best(t, -1)
+		id, _ := p.bestBrokerFor(t, -1)
 		p.add(t, id)
 	}
 	for len(t.Replicas) > count {
@@ -202,7 +202,7 @@ func (p *Plan) DrainLeaders(id int32) (left []*ops.Partition) {
 			left = append(left, t)
 			continue
 		}
-		p.prefer(t, next)
+		p.setPreferredLeader(t, next)
 	}
 	return left
 }

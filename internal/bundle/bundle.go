@@ -29,8 +29,8 @@ const (
 	journalSize = "50000"          // the number of lines to read from the systemd journal
 )
 
-// part is one file of the archive.
-type part struct {
+// archiveFile is one file of the archive.
+type archiveFile struct {
 	name string
 	read func(ctx context.Context) ([]byte, error)
 }
@@ -59,7 +59,7 @@ func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	missing, err := write(ctx, f, parts(c, file, o.Program, o.Bootstrap, o.Logs))
+	missing, err := write(ctx, f, archiveFiles(c, file, o.Program, o.Bootstrap, o.Logs))
 	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(output)
 		return err
@@ -71,9 +71,9 @@ func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// parts returns the files of the archive. Each part is read independently, so one failure does not affect the other parts.
-func parts(c *config.Config, file, program, bootstrap string, logs []string) []part {
-	list := []part{
+// archiveFiles returns the files of the archive. Each part is read independently, so one failure does not affect the other parts.
+func archiveFiles(c *config.Config, file, program, bootstrap string, logs []string) []archiveFile {
+	list := []archiveFile{
 		{"version.txt", run(nil, program, "version")},
 		{"doctor.txt", run(nil, program, slices.DeleteFunc([]string{"doctor", file}, func(s string) bool { return s == "" })...)},
 	}
@@ -85,44 +85,44 @@ func parts(c *config.Config, file, program, bootstrap string, logs []string) []p
 		env = []string{"BARNABAS_AS_NODE=" + file}
 	}
 	for _, command := range []string{"cluster status", "cluster info", "cluster brokers", "cluster log-dirs --partitions", "topic list", "group list"} {
-		list = append(list, part{strings.ReplaceAll(command, " ", "-") + ".txt", run(env, program, strings.Fields(command)...)})
+		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt", run(env, program, strings.Fields(command)...)})
 	}
 	if c != nil {
 		list = append(list, ofNode(c)...)
 	}
 	if runtime.GOOS == "linux" {
 		for _, name := range []string{"meminfo", "loadavg", "mounts", "pressure/io", "pressure/memory", "pressure/cpu"} {
-			list = append(list, part{"system/" + strings.ReplaceAll(name, "/", "-") + ".txt", newest("/proc/" + name)})
+			list = append(list, archiveFile{"system/" + strings.ReplaceAll(name, "/", "-") + ".txt", readTail("/proc/" + name)})
 		}
 	}
 	for i, log := range logs {
-		list = append(list, part{fmt.Sprintf("log-%d.txt", i+1), newest(log)})
+		list = append(list, archiveFile{fmt.Sprintf("log-%d.txt", i+1), readTail(log)})
 	}
 	if len(logs) == 0 {
-		list = append(list, part{"log.txt", run(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q")})
+		list = append(list, archiveFile{"log.txt", run(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q")})
 	}
-	slices.SortFunc(list, func(a, b part) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(list, func(a, b archiveFile) int { return strings.Compare(a.name, b.name) })
 	return list
 }
 
 // ofNode returns the parts that need the node's configuration: its settings, its disk usage, and the pages of its
 // administration port.
-func ofNode(c *config.Config) []part {
-	list := []part{
+func ofNode(c *config.Config) []archiveFile {
+	list := []archiveFile{
 		{"configuration.txt", func(context.Context) ([]byte, error) { return []byte(strings.Join(c.Print(false), "\n") + "\n"), nil }},
 		{"system/disks.txt", run(nil, "df", append([]string{"-h"}, c.Broker().LogDirs...)...)},
 	}
 	if address := c.Broker().AdminListener; address != "" {
 		for name, path := range map[string]string{"metrics.txt": "/metrics", "readyz.txt": "/readyz", "goroutines.txt": "/debug/pprof/goroutine?debug=1",
 			"heap.pprof": "/debug/pprof/heap", "cpu.pprof": "/debug/pprof/profile?seconds=5"} {
-			list = append(list, part{name, page("http://" + local(address) + path)})
+			list = append(list, archiveFile{name, fetchPage("http://" + localAddress(address) + path)})
 		}
 	}
 	return list
 }
 
-// local replaces a wildcard host in a listen address with localhost.
-func local(address string) string {
+// localAddress replaces a wildcard host in a listen address with localhost.
+func localAddress(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err == nil && (host == "" || host == "0.0.0.0" || host == "::") {
 		return net.JoinHostPort("localhost", port)
@@ -147,7 +147,7 @@ func run(env []string, program string, args ...string) func(context.Context) ([]
 	}
 }
 
-func page(url string) func(context.Context) ([]byte, error) {
+func fetchPage(url string) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -162,8 +162,8 @@ func page(url string) func(context.Context) ([]byte, error) {
 	}
 }
 
-// newest returns a function that reads the last maxPart bytes of a file.
-func newest(path string) func(context.Context) ([]byte, error) {
+// readTail returns a function that reads the last maxPart bytes of a file.
+func readTail(path string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
 		f, err := os.Open(path)
 		if err != nil {
@@ -180,7 +180,7 @@ func newest(path string) func(context.Context) ([]byte, error) {
 }
 
 // write reads all parts concurrently, writes the archive, and returns a message for each part that could not be read.
-func write(ctx context.Context, w io.Writer, parts []part) (missing []string, err error) {
+func write(ctx context.Context, w io.Writer, parts []archiveFile) (missing []string, err error) {
 	z := gzip.NewWriter(w)
 	archive := tar.NewWriter(z)
 	limited, cancel := context.WithTimeout(ctx, patience)

@@ -78,8 +78,8 @@ func aclListCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
-				list, err := a.selectACLs(ctx, o.selection(p))
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				list, err := a.selectACLs(ctx, o.selectedFilters(p))
 				if err != nil {
 					return err
 				}
@@ -89,9 +89,9 @@ func aclListCommand() *command {
 	}
 }
 
-// selection returns filters for the resources and principals that the flags name. If they name none, it matches all ACLs.
+// selectedFilters returns filters for the resources and principals that the flags name. If they name none, it matches all ACLs.
 // --resource-pattern-type restricts the result even if no resource is named.
-func (o *aclOptions) selection(p acl.PatternType) []acl.Filter {
+func (o *aclOptions) selectedFilters(p acl.PatternType) []acl.Filter {
 	var filters []acl.Filter
 	for _, pattern := range o.patterns(p) {
 		filters = append(filters, pattern.filter())
@@ -151,7 +151,7 @@ For example:
 			o.resourceFlags(f, "literal|prefixed")
 		},
 		run: func(e *env, _ []string) error {
-			groups, err := o.grouped(true)
+			groups, err := o.groupedACLs(true)
 			if err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ For example:
 			for i := range groups {
 				list = append(list, groups[i].bindings()...)
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				if err := a.createACLs(ctx, list); err != nil {
 					return err
 				}
@@ -183,11 +183,11 @@ lists the ACLs and asks for confirmation, unless --force is given.`,
 			f.bool(&o.force, "force", 0, "do not ask for confirmation")
 		},
 		run: func(e *env, _ []string) error {
-			filters, err := o.deletion()
+			filters, err := o.deletionFilters()
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				list, err := a.selectACLs(ctx, filters)
 				if err != nil {
 					return err
@@ -214,8 +214,8 @@ lists the ACLs and asks for confirmation, unless --force is given.`,
 	}
 }
 
-// deletion returns the filters for the ACLs that the flags select for deletion.
-func (o *aclOptions) deletion() ([]acl.Filter, error) {
+// deletionFilters returns the filters for the ACLs that the flags select for deletion.
+func (o *aclOptions) deletionFilters() ([]acl.Filter, error) {
 	if len(o.allowPrincipals)+len(o.denyPrincipals) == 0 && (len(o.operations)+len(o.allowHosts)+len(o.denyHosts) > 0 || o.producer || o.consumer) {
 		return nil, badUsage("--operation, --allow-host, --deny-host, --producer and --consumer need --allow-principal or --deny-principal: otherwise all ACLs would be deleted")
 	}
@@ -224,9 +224,9 @@ func (o *aclOptions) deletion() ([]acl.Filter, error) {
 			return nil, badUsage("--principal cannot be combined with --allow-principal, --deny-principal, --producer or --consumer")
 		}
 		p, err := o.patternType(false)
-		return o.selection(p), err
+		return o.selectedFilters(p), err
 	}
-	groups, err := o.grouped(false)
+	groups, err := o.groupedACLs(false)
 	if err != nil {
 		return nil, err
 	}
@@ -240,11 +240,11 @@ func (o *aclOptions) deletion() ([]acl.Filter, error) {
 // confirm asks a question on standard error and reports whether the user answers y.
 func (e *env) confirm(question string) bool {
 	fmt.Fprint(e.stderr, question)
-	return strings.EqualFold(e.answer(), "y")
+	return strings.EqualFold(e.readAnswer(), "y")
 }
 
-// answer reads one line of standard input.
-func (e *env) answer() string {
+// readAnswer reads one line of standard input.
+func (e *env) readAnswer() string {
 	if e.lines == nil {
 		e.lines = bufio.NewReader(e.stdin)
 	}

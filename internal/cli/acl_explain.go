@@ -37,7 +37,7 @@ For example:
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				settings, err := a.authorizerSettings(ctx, file)
 				if err != nil {
 					return err
@@ -129,7 +129,7 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	keys := append([]string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}, config.ProtectedTopicKeys...)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, number(m.Brokers[0].NodeID), keys
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, formatNumber(m.Brokers[0].NodeID), keys
 	req.Resources = append(req.Resources, r)
 	resources, err := a.describeConfigs(ctx, req)
 	if err != nil {
@@ -241,8 +241,8 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 		if out.Host != "" {
 			from = " from " + out.Host
 		}
-		_, err := fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", printable(out.Principal), out.Operation,
-			printable(resourceText(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
+		_, err := fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", escapeControls(out.Principal), out.Operation,
+			escapeControls(resourceText(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
 		for _, c := range x.ACLs {
 			mark, why := "  ", ""
 			switch {
@@ -251,10 +251,10 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 			case c.Why != "":
 				why = "   (" + c.Why + ")"
 			}
-			fmt.Fprintln(w, mark+printable(aclText(c.Binding))+printable(why))
+			fmt.Fprintln(w, mark+escapeControls(aclText(c.Binding))+escapeControls(why))
 		}
 		if out.Grant != "" {
-			fmt.Fprintln(w, "To allow it: "+printable(out.Grant))
+			fmt.Fprintln(w, "To allow it: "+escapeControls(out.Grant))
 		}
 		for _, n := range out.Notes {
 			fmt.Fprintln(w, "Note: "+n)

@@ -24,7 +24,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 			f.string(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
 		},
 		run: func(e *env, _ []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				m, err := a.topics(ctx)
 				if err != nil {
 					return err
@@ -55,8 +55,8 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 	}
 }
 
-// finding is one line of lint's result.
-type finding struct {
+// lintFinding is one line of lint's result.
+type lintFinding struct {
 	Kind   string  `json:"kind"`
 	ACL    aclRow  `json:"acl"`
 	Text   string  `json:"text"`
@@ -65,9 +65,9 @@ type finding struct {
 }
 
 func (e *env) showFindings(found []acl.Finding) error {
-	list := []finding{}
+	list := []lintFinding{}
 	for _, f := range found {
-		out := finding{Kind: f.Kind, ACL: newACLRow(f.Binding), Text: f.Text, Delete: f.Binding.DeleteCommand()}
+		out := lintFinding{Kind: f.Kind, ACL: newACLRow(f.Binding), Text: f.Text, Delete: f.Binding.DeleteCommand()}
 		if f.Other != nil {
 			other := newACLRow(f.Other)
 			out.Other = &other
@@ -84,7 +84,7 @@ func (e *env) showFindings(found []acl.Finding) error {
 			if f.Other != nil {
 				text += ": " + aclText(f.Other)
 			}
-			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n", f.Kind, printable(aclText(f.Binding)), printable(text)); err != nil {
+			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n", f.Kind, escapeControls(aclText(f.Binding)), escapeControls(text)); err != nil {
 				return err
 			}
 		}

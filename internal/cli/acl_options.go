@@ -23,9 +23,9 @@ type aclOptions struct {
 // resourceFlags adds the flags that name resources.
 func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
 	f.strings(&o.topics, "topic", 0, "NAME", "a topic, or * for all topics; may be repeated")
-	f.completes("topic")
+	f.setCompletion("topic")
 	f.strings(&o.groups, "group", 0, "NAME", "a consumer group; may be repeated")
-	f.completes("group")
+	f.setCompletion("group")
 	f.bool(&o.cluster, "cluster", 0, "the cluster")
 	f.strings(&o.transactionalIDs, "transactional-id", 0, "ID", "a transactional id")
 	f.strings(&o.tokens, "delegation-token", 0, "ID", "a delegation token")
@@ -37,7 +37,7 @@ func (o *aclOptions) resourceFlags(f *flagSet, patterns string) {
 // principalFlags adds the flags for principals, hosts and operations.
 func (o *aclOptions) principalFlags(f *flagSet) {
 	f.strings(&o.operations, "operation", 0, "OPERATION", "Read, Write, Create, Delete, Alter, Describe, ...; may be repeated (default: All)")
-	f.completes(strings.Join(operationNames(), "|"))
+	f.setCompletion(strings.Join(operationNames(), "|"))
 	f.strings(&o.allowPrincipals, "allow-principal", 0, "PRINCIPAL", "principal to allow: User:alice, or User:* for all; may be repeated")
 	f.strings(&o.denyPrincipals, "deny-principal", 0, "PRINCIPAL", "principal to deny; may be repeated")
 	f.strings(&o.allowHosts, "allow-host", 0, "ADDRESS", "address or network (10.0.0.0/8) to allow; may be repeated (default: *)")
@@ -173,8 +173,8 @@ func (o *aclOptions) entries(operations []acl.Operation) ([]acl.Binding, error) 
 	return list, nil
 }
 
-// named returns the operations given with --operation, or All if there are none.
-func (o *aclOptions) named() ([]acl.Operation, error) {
+// namedOperations returns the operations given with --operation, or All if there are none.
+func (o *aclOptions) namedOperations() ([]acl.Operation, error) {
 	if len(o.operations) == 0 {
 		return []acl.Operation{acl.All}, nil
 	}
@@ -197,9 +197,9 @@ func parseOperation(name string) (acl.Operation, error) {
 	return op, nil
 }
 
-// grouped returns the ACLs that the flags describe, grouped by pattern and sorted. If the flags name no principals, the
+// groupedACLs returns the ACLs that the flags describe, grouped by pattern and sorted. If the flags name no principals, the
 // groups have no entries. Such a group selects all ACLs of its pattern.
-func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
+func (o *aclOptions) groupedACLs(create bool) ([]aclGroup, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -226,7 +226,7 @@ func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 		return nil
 	}
 	if !o.producer && !o.consumer {
-		operations, err := o.named()
+		operations, err := o.namedOperations()
 		if err != nil {
 			return nil, err
 		}
@@ -259,7 +259,7 @@ func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 		}
 	}
 	for i := range groups {
-		if err := groups[i].tidy(); err != nil {
+		if err := groups[i].normalize(); err != nil {
 			return nil, err
 		}
 		if create && len(groups[i].entries) == 0 {
@@ -269,8 +269,8 @@ func (o *aclOptions) grouped(create bool) ([]aclGroup, error) {
 	return groups, nil
 }
 
-// tidy sorts the ACLs, removes duplicates, and rejects operations that do not apply to the resource type.
-func (g *aclGroup) tidy() error {
+// normalize sorts the ACLs, removes duplicates, and rejects operations that do not apply to the resource type.
+func (g *aclGroup) normalize() error {
 	slices.SortFunc(g.entries, func(a, b acl.Binding) int {
 		return cmp.Or(cmp.Compare(b.Permission, a.Permission), strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), strings.Compare(a.Host, b.Host))
 	})

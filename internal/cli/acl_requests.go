@@ -23,12 +23,12 @@ func (a *admin) createACLs(ctx context.Context, bindings []acl.Binding) error {
 	}
 	resp, err := request[*kmsg.CreateACLsResponse](ctx, a, req)
 	if err != nil {
-		return failed(err, "cannot create ACLs")
+		return wrapFailure(err, "cannot create ACLs")
 	}
 	var errs []error
 	for i, r := range resp.Results {
 		if i < len(bindings) {
-			errs = append(errs, refused(r.ErrorCode, r.ErrorMessage, "cannot create the ACL %s", aclText(&bindings[i])))
+			errs = append(errs, brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot create the ACL %s", aclText(&bindings[i])))
 		}
 	}
 	return errors.Join(errs...)
@@ -42,9 +42,9 @@ func (a *admin) describeACLs(ctx context.Context, f *acl.Filter) ([]acl.Binding,
 	req.Operation, req.PermissionType = kmsg.ACLOperation(f.Operation), kmsg.ACLPermissionType(f.Permission)
 	resp, err := request[*kmsg.DescribeACLsResponse](ctx, a, req)
 	if err != nil {
-		return nil, failed(err, "cannot list ACLs")
+		return nil, wrapFailure(err, "cannot list ACLs")
 	}
-	if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
+	if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
 		return nil, err
 	}
 	var list []acl.Binding
@@ -71,17 +71,17 @@ func (a *admin) deleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.Bin
 	}
 	resp, err := request[*kmsg.DeleteACLsResponse](ctx, a, req)
 	if err != nil {
-		return nil, failed(err, "cannot delete ACLs")
+		return nil, wrapFailure(err, "cannot delete ACLs")
 	}
 	var gone []acl.Binding
 	var errs []error
 	for _, r := range resp.Results {
-		errs = append(errs, refused(r.ErrorCode, r.ErrorMessage, "cannot delete ACLs"))
+		errs = append(errs, brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot delete ACLs"))
 		for _, m := range r.MatchingACLs {
 			b := acl.Binding{ResourceType: acl.ResourceType(m.ResourceType), ResourceName: m.ResourceName,
 				PatternType: acl.PatternType(m.ResourcePatternType), Principal: m.Principal, Host: m.Host,
 				Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType)}
-			if err := refused(m.ErrorCode, m.ErrorMessage, "cannot delete the ACL %s", aclText(&b)); err != nil {
+			if err := brokerRefusal(m.ErrorCode, m.ErrorMessage, "cannot delete the ACL %s", aclText(&b)); err != nil {
 				errs = append(errs, err)
 				continue
 			}

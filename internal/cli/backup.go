@@ -56,7 +56,7 @@ func (e *env) backupCluster(registryURL string) (*backup.Cluster, error) {
 		return nil, err
 	}
 	registry := sync.OnceValues(func() (*sr.Client, error) {
-		registry, err := e.registry(registryURL)
+		registry, err := e.registryClient(registryURL)
 		if errors.Is(err, errNoRegistry) {
 			return nil, nil
 		}
@@ -68,9 +68,9 @@ func (e *env) backupCluster(registryURL string) (*backup.Cluster, error) {
 // backupFailure turns the errors of package backup into failures.
 func backupFailure(err error) error {
 	var all []error
-	for _, one := range flatten(err) {
+	for _, one := range flattenErrors(err) {
 		if b, ok := errors.AsType[*backup.Error](one); ok {
-			one = &failure{what: printable(b.What), why: printable(b.Why), do: b.Advice, err: b.Err}
+			one = &failure{what: escapeControls(b.What), why: escapeControls(b.Why), do: b.Advice, err: b.Err}
 		}
 		all = append(all, one)
 	}
@@ -79,7 +79,7 @@ func backupFailure(err error) error {
 
 func (e *env) printWarnings(warnings []string) {
 	for _, warning := range warnings {
-		fmt.Fprintln(e.stderr, "barnabas: warning:", printable(warning))
+		fmt.Fprintln(e.stderr, "barnabas: warning:", escapeControls(warning))
 	}
 }
 
@@ -88,7 +88,7 @@ func writeManifest(w io.Writer, m *backup.Manifest) error {
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", ">SCHEMAS")
 	for _, topic := range m.Topics {
 		if topic.File != "" {
-			t.row(topic.Name, number(topic.Partitions), number(topic.Records), number(topic.Groups()), number(len(topic.Schemas)))
+			t.row(topic.Name, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups()), formatNumber(len(topic.Schemas)))
 		}
 	}
 	if len(t.rows) > 0 {
@@ -114,5 +114,5 @@ func passwordsLine(users []backup.User) string {
 		return ""
 	}
 	slices.Sort(names)
-	return "the backup has no passwords of these users: " + printable(strings.Join(slices.Compact(names), ", ")) + "\n"
+	return "the backup has no passwords of these users: " + escapeControls(strings.Join(slices.Compact(names), ", ")) + "\n"
 }

@@ -43,7 +43,7 @@ type certDir struct {
 	wrote []string
 }
 
-func (d *certDir) flags(f *flagSet) {
+func (d *certDir) addFlags(f *flagSet) {
 	f.string(&d.dir, "dir", 'd', "DIR", "directory of the certificate files (default: "+defaultCADir+")")
 	f.bool(&d.force, "force", 0, "overwrite existing files")
 }
@@ -112,7 +112,7 @@ func certCACommand() *command {
 		name: "ca", summary: "Make a certificate authority for development",
 		detail: certDetail + "\nIt writes ca.pem (the certificate that clients and brokers trust), ca.p12 (the same for older Java clients),\nca-key.pem (the key) and password.txt (the password of all PKCS12 stores).",
 		flags: func(f *flagSet) {
-			d.flags(f)
+			d.addFlags(f)
 			f.string(&name, "name", 0, "NAME", "the authority's common name (default: "+caDefaultName+")")
 		},
 		run: func(e *env, _ []string) error {
@@ -163,8 +163,8 @@ type certFlags struct {
 	organization string
 }
 
-func (c *certFlags) flags(f *flagSet) {
-	c.certDir.flags(f)
+func (c *certFlags) addFlags(f *flagSet) {
+	c.certDir.addFlags(f)
 	f.int32(&c.days, "days", 0, "N", "days for which the certificate is valid (default: 365)")
 	f.string(&c.organization, "organization", 0, "NAME", "organization (O) in the certificate's subject")
 }
@@ -216,7 +216,7 @@ func certServerCommand() *command {
 		name: "server", args: "HOST...", minArgs: 1, maxArgs: -1, summary: "Make a broker's certificate",
 		detail: certDetail + "\nList every name and address that clients connect to, including the advertised ones. The first HOST is the common name.\nIt writes NAME.pem, NAME.p12 and NAME.properties, which has the lines to add to the broker's server.properties.",
 		flags: func(f *flagSet) {
-			c.flags(f)
+			c.addFlags(f)
 			f.string(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
 		},
 		run: func(e *env, args []string) error {
@@ -274,7 +274,7 @@ func certClientCommand() *command {
 			}
 			return e.showFiles(&c.certDir)
 		},
-		flags: c.flags,
+		flags: c.addFlags,
 	}
 }
 

@@ -63,8 +63,8 @@ func (e *env) cancelOnSignal() (stop func()) {
 	return stop
 }
 
-// root declares the tree of administration commands.
-func root() *command {
+// rootCommand declares the tree of administration commands.
+func rootCommand() *command {
 	return &command{name: "barnabas", sub: []*command{
 		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
 		aclCommand(), userCommand(), tokenCommand(), certCommand(),
@@ -123,11 +123,11 @@ func (e *env) exitCode(err error) int {
 		fmt.Fprintln(e.stderr, "barnabas: interrupted")
 		return exitError
 	}
-	for _, one := range flatten(err) {
+	for _, one := range flattenErrors(err) {
 		if one == errShown {
 			continue
 		}
-		f := e.explain(one)
+		f := e.explainError(one)
 		fmt.Fprintln(e.stderr, "barnabas:", f.Error())
 		if f.do != "" {
 			fmt.Fprintln(e.stderr, "  "+f.do)
@@ -136,12 +136,12 @@ func (e *env) exitCode(err error) int {
 	return exitError
 }
 
-// flatten takes joined errors apart, so that each gets its own line.
-func flatten(err error) []error {
+// flattenErrors takes joined errors apart, so that each gets its own line.
+func flattenErrors(err error) []error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var all []error
 		for _, one := range joined.Unwrap() {
-			all = append(all, flatten(one)...)
+			all = append(all, flattenErrors(one)...)
 		}
 		return all
 	}

@@ -81,14 +81,14 @@ func (e *env) connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	return cl, nil
 }
 
-// asking connects to the cluster and calls fn once with an admin client. The context of fn expires after --timeout.
-func (e *env) asking(fn func(ctx context.Context, c *admin) error) error {
-	return e.watching(0, 0, func(ctx context.Context, a *admin) (bool, error) { return true, fn(ctx, a) })
+// withAdmin connects to the cluster and calls fn once with an admin client. The context of fn expires after --timeout.
+func (e *env) withAdmin(fn func(ctx context.Context, c *admin) error) error {
+	return e.pollWithAdmin(0, 0, func(ctx context.Context, a *admin) (bool, error) { return true, fn(ctx, a) })
 }
 
-// watching calls fn with an admin client every interval, until fn reports done or the duration patience has elapsed. Each
+// pollWithAdmin calls fn with an admin client every interval, until fn reports done or the duration patience has elapsed. Each
 // call is limited by --timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
-func (e *env) watching(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
+func (e *env) pollWithAdmin(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
 	cl, err := e.connect()
 	if err != nil {
 		return err
@@ -143,11 +143,11 @@ func (a *admin) close() {
 func (a *admin) topics(ctx context.Context, names ...string) (kadm.Metadata, error) {
 	m, err := a.Metadata(ctx, names...)
 	if err != nil {
-		return m, failed(err, "cannot list topics")
+		return m, wrapFailure(err, "cannot list topics")
 	}
 	for _, name := range names {
 		if t := m.Topics[name]; t.Err != nil {
-			return m, failed(t.Err, "cannot read topic %s", name)
+			return m, wrapFailure(t.Err, "cannot read topic %s", name)
 		}
 	}
 	return m, nil

@@ -32,7 +32,7 @@ func clusterInfoCommand() *command {
 	return &command{
 		name: "info", summary: "Show the cluster's id, controller, size and features",
 		run: func(e *env, _ []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				m, err := a.cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
@@ -66,7 +66,7 @@ func clusterInfoCommand() *command {
 					}
 				}
 				return e.show(info, func(w io.Writer) error {
-					fmt.Fprintf(w, "cluster %s  controller %d\n", printable(info.ClusterID), info.Controller)
+					fmt.Fprintf(w, "cluster %s  controller %d\n", escapeControls(info.ClusterID), info.Controller)
 					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n", count(info.Brokers, "broker"), count(info.Topics, "topic"),
 						count(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
 					if err != nil || len(features) == 0 {
@@ -74,7 +74,7 @@ func clusterInfoCommand() *command {
 					}
 					t := newTable("FEATURE", ">LEVEL", ">SUPPORTED")
 					for _, f := range features {
-						t.row(f.Name, number(f.Level), f.Supported)
+						t.row(f.Name, formatNumber(f.Level), f.Supported)
 					}
 					return t.writeTo(w)
 				})
@@ -87,7 +87,7 @@ func clusterInfoCommand() *command {
 func (a *admin) features(ctx context.Context) ([]featureRange, error) {
 	resp, err := request[*kmsg.ApiVersionsResponse](ctx, a, ops.APIVersionsRequest())
 	if err != nil {
-		return nil, failed(err, "cannot read API versions")
+		return nil, wrapFailure(err, "cannot read API versions")
 	}
 	features := []featureRange{}
 	for _, f := range resp.SupportedFeatures {
@@ -117,7 +117,7 @@ func clusterBrokersCommand() *command {
 				Replicas   int    `json:"replicas"`
 				InSync     int    `json:"inSync"`
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				m, err := a.cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
@@ -147,7 +147,7 @@ func clusterBrokersCommand() *command {
 					if r.Controller {
 						controller = "yes"
 					}
-					t.row(number(r.ID), r.Host, number(r.Port), textOrDash(r.Rack), textOrDash(controller), number(r.Leads), number(r.Replicas), number(r.InSync))
+					t.row(formatNumber(r.ID), r.Host, formatNumber(r.Port), textOrDash(r.Rack), textOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -164,7 +164,7 @@ func clusterLogDirsCommand() *command {
 		flags: func(f *flagSet) {
 			f.int32(&broker, "broker", 0, "ID", "only this broker")
 			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.completes("topic")
+			f.setCompletion("topic")
 			f.bool(&partitions, "partitions", 0, "list the partitions")
 		},
 		run: func(e *env, _ []string) error {
@@ -184,7 +184,7 @@ func clusterLogDirsCommand() *command {
 				Error       string    `json:"error,omitempty"`
 				Replicas    []replica `json:"replicas"`
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				var set kadm.TopicsSet
 				if len(topics) > 0 {
 					var err error
@@ -200,7 +200,7 @@ func clusterLogDirsCommand() *command {
 					described, err = a.DescribeAllLogDirs(ctx, set)
 				}
 				if err != nil {
-					return failed(err, "cannot read log directories")
+					return wrapFailure(err, "cannot read log directories")
 				}
 				dirs := []dir{}
 				described.Each(func(d kadm.DescribedLogDir) {
@@ -222,7 +222,7 @@ func clusterLogDirsCommand() *command {
 					if d.Error != "" {
 						state = d.Error
 					}
-					t.row(number(d.Broker), d.Dir, number(len(d.Replicas)), size(d.SizeBytes), size(d.UsableBytes), size(d.TotalBytes), state)
+					t.row(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), size(d.SizeBytes), size(d.UsableBytes), size(d.TotalBytes), state)
 				}
 				parts := []func(io.Writer) error{t.writeTo}
 				if partitions {
@@ -233,12 +233,12 @@ func clusterLogDirsCommand() *command {
 							if r.Future {
 								future = "moving here"
 							}
-							each.row(number(d.Broker), d.Dir, r.Topic, number(r.Partition), size(r.SizeBytes), number(r.OffsetLag), future)
+							each.row(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), size(r.SizeBytes), formatNumber(r.OffsetLag), future)
 						}
 					}
 					parts = append(parts, each.writeTo)
 				}
-				return e.show(dirs, sections(parts...))
+				return e.show(dirs, printSections(parts...))
 			})
 		},
 	}
@@ -252,7 +252,7 @@ func clusterAPIVersionsCommand() *command {
 			f.int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
 		},
 		run: func(e *env, _ []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				req := ops.APIVersionsRequest()
 				var resp kmsg.Response
 				var err error
@@ -262,7 +262,7 @@ func clusterAPIVersionsCommand() *command {
 					resp, err = a.raw.Request(ctx, req)
 				}
 				if err != nil {
-					return failed(err, "cannot read API versions")
+					return wrapFailure(err, "cannot read API versions")
 				}
 				type row struct {
 					Key  int16  `json:"key"`
@@ -275,7 +275,7 @@ func clusterAPIVersionsCommand() *command {
 				for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 					r := row{k.ApiKey, kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion}
 					rows = append(rows, r)
-					t.row(number(r.Key), r.Name, number(r.Min), number(r.Max))
+					t.row(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -290,14 +290,14 @@ func clusterProducersCommand() *command {
 		name: "producers", args: "TOPIC[:0,3]...", minArgs: 1, maxArgs: -1, summary: "Show recent idempotent and transactional producers of topics",
 		complete: []string{"topic"},
 		run: func(e *env, args []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				set, err := a.partitionsOf(ctx, args)
 				if err != nil {
 					return err
 				}
 				described, err := a.DescribeProducers(ctx, set)
 				if err != nil && len(described) == 0 {
-					return failed(err, "cannot describe producers")
+					return wrapFailure(err, "cannot describe producers")
 				}
 				type row struct {
 					Topic            string `json:"topic"`
@@ -313,13 +313,13 @@ func clusterProducersCommand() *command {
 				t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")
 				for _, p := range described.SortedPartitions() {
 					if p.Err != nil {
-						errs = append(errs, failed(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
+						errs = append(errs, wrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
 						continue
 					}
 					for _, d := range p.ActiveProducers.Sorted() {
 						r := row{d.Topic, d.Partition, d.ProducerID, d.ProducerEpoch, d.LastSequence, d.LastTimestamp, d.CoordinatorEpoch, d.CurrentTxnStartOffset}
 						rows = append(rows, r)
-						t.row(r.Topic, number(r.Partition), number(r.ProducerID), number(r.ProducerEpoch), number(r.LastSequence), timestamp(r.LastTimestamp), orDash(r.TxnStartOffset))
+						t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), orDash(r.TxnStartOffset))
 					}
 				}
 				if len(rows) > 0 || len(errs) == 0 {

@@ -18,9 +18,9 @@ import (
 // dynamic setting. Without the list, a drained broker would look like the best destination when the next broker is drained,
 // because it is empty.
 
-// remember adds brokers to the cluster's list of drained brokers, or removes them from it, depending on op. It returns false
+// updateDrainedList adds brokers to the cluster's list of drained brokers, or removes them from it, depending on op. It returns false
 // if the cluster cannot keep such a list.
-func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, ids []int32) (bool, error) {
+func (a *admin) updateDrainedList(ctx context.Context, op kmsg.IncrementalAlterConfigOp, ids []int32) (bool, error) {
 	items := make([]string, len(ids))
 	for i, id := range ids {
 		items[i] = strconv.Itoa(int(id))
@@ -39,7 +39,7 @@ func (a *admin) remember(ctx context.Context, op kmsg.IncrementalAlterConfigOp, 
 // state of the cluster again.
 func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTask, moves []ops.Move) (changed bool, err error) {
 	if added := ops.Without(task.drains, s.Drained); len(added) > 0 {
-		known, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpAppend, added)
+		known, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpAppend, added)
 		if err != nil {
 			return false, err
 		}
@@ -55,10 +55,10 @@ func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTa
 		}
 	}
 	if len(back) > 0 {
-		if _, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpSubtract, back); err != nil {
+		if _, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpSubtract, back); err != nil {
 			return changed, err
 		}
-		fmt.Fprintf(a.env.stderr, "no longer drained: %s\n", numbers(back))
+		fmt.Fprintf(a.env.stderr, "no longer drained: %s\n", formatNumbers(back))
 	}
 	return changed, nil
 }

@@ -39,7 +39,7 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 			if unclean && len(topics) == 0 {
 				return badUsage("--unclean needs the topics that may lose records")
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return err
@@ -97,7 +97,7 @@ func writeElections(w io.Writer, elections []election) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER")
 	for _, c := range elections {
-		t.row(c.Topic, number(c.Partition), orDash(int64(c.From)), number(c.To))
+		t.row(c.Topic, formatNumber(c.Partition), orDash(int64(c.From)), formatNumber(c.To))
 	}
 	return t.writeTo(w)
 }

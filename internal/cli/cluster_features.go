@@ -40,7 +40,7 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				features, err := a.commonFeatures(ctx)
 				if err != nil {
 					return err
@@ -93,14 +93,14 @@ type commonFeature struct {
 func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 	brokers, err := a.ListBrokers(ctx)
 	if err != nil {
-		return nil, failed(err, "cannot list brokers")
+		return nil, wrapFailure(err, "cannot list brokers")
 	}
 	var common []commonFeature
 	counts := map[string]int{}
 	for _, b := range brokers {
 		answer, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
 		if err != nil {
-			return nil, failed(err, "cannot read the features of broker %d", b.NodeID)
+			return nil, wrapFailure(err, "cannot read the features of broker %d", b.NodeID)
 		}
 		resp := answer.(*kmsg.ApiVersionsResponse)
 		for _, f := range resp.SupportedFeatures {
@@ -159,13 +159,13 @@ func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, val
 	}
 	resp, err := request[*kmsg.UpdateFeaturesResponse](ctx, a, req)
 	if err != nil {
-		return failed(err, "cannot change features")
+		return wrapFailure(err, "cannot change features")
 	}
-	if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
+	if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
 		return err
 	}
 	for _, r := range resp.Results { // v1 has an error code for each feature
-		if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
+		if err := brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func writeFeatureChanges(w io.Writer, changes []featureChange) error {
 		if !c.Reversible {
 			back = "no"
 		}
-		t.row(c.Name, number(c.From), number(c.To), back)
+		t.row(c.Name, formatNumber(c.From), formatNumber(c.To), back)
 	}
 	return t.writeTo(w)
 }

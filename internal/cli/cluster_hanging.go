@@ -53,7 +53,7 @@ Describe on __transaction_state and on all transactional ids, and for --execute 
 			case ends && len(topics) == 0:
 				return badUsage("--commit and --abort need the topics whose transactions they end")
 			}
-			return e.asking(func(ctx context.Context, a *admin) error { return o.run(ctx, a, topics) })
+			return e.withAdmin(func(ctx context.Context, a *admin) error { return o.run(ctx, a, topics) })
 		},
 	}
 }
@@ -104,7 +104,7 @@ func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
 		if r.Ended {
 			outcome += ": done"
 		}
-		t.row(r.Topic, number(r.Partition), number(r.ProducerID), number(r.StartOffset), timestamp(r.LastTimestamp), textOrDash(r.TransactionalID), textOrDash(r.State), outcome)
+		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), textOrDash(r.TransactionalID), textOrDash(r.State), outcome)
 	}
 	if err := t.writeTo(w); err != nil || o.execute {
 		return err
@@ -113,7 +113,7 @@ func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
 	if first := rows[0]; first.Outcome == "" {
 		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction", first.Partition, first.StartOffset, first.Topic)
 	}
-	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", printable(next))
+	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", escapeControls(next))
 	return err
 }
 
@@ -133,11 +133,11 @@ func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open 
 	}
 	described, err := a.DescribeProducers(ctx, set)
 	if err != nil {
-		return nil, failed(err, "cannot describe producers")
+		return nil, wrapFailure(err, "cannot describe producers")
 	}
 	for _, p := range described.SortedPartitions() {
 		if p.Err != nil {
-			return nil, failed(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
+			return nil, wrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
 		}
 		for _, d := range p.ActiveProducers.Sorted() {
 			if d.CurrentTxnStartOffset >= 0 {
@@ -167,11 +167,11 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	}
 	m, err := a.Metadata(ctx, metadata.TransactionStateTopic)
 	if err != nil {
-		return nil, failed(err, what)
+		return nil, wrapFailure(err, what)
 	}
 	states := m.Topics[metadata.TransactionStateTopic]
 	if states.Err != nil && !errors.Is(states.Err, kerr.UnknownTopicOrPartition) { // without the topic there is no coordinator
-		return nil, failed(states.Err, what)
+		return nil, wrapFailure(states.Err, what)
 	}
 	for _, p := range states.Partitions.Sorted() {
 		c.Coordinators = append(c.Coordinators, p.Leader)
@@ -180,7 +180,7 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	if errors.Is(err, protocol.ErrTransactionalIDAuthorizationFailed) {
 		return nil, &failure{what: what, why: "this user may not describe all transactional ids", do: "Allow Describe on the transactional id '*'."}
 	} else if err != nil {
-		return nil, failed(err, what)
+		return nil, wrapFailure(err, what)
 	}
 	return found, nil
 }
@@ -201,10 +201,10 @@ func (a *admin) endHanging(ctx context.Context, t hanging.Transaction, commit bo
 	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Topic, Partitions: []int32{t.Partition}}}
 	resp, err := request[*kmsg.WriteTxnMarkersResponse](ctx, a, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
 	if err != nil {
-		return failed(err, "%s", what)
+		return wrapFailure(err, "%s", what)
 	}
 	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
 		return &failure{what: what, why: "the broker's answer is not about this partition"}
 	}
-	return refused(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
+	return brokerRefusal(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
 }

@@ -12,7 +12,7 @@ import (
 func warnOfSettings(w io.Writer, s *ops.State) {
 	for _, i := range s.Incidents {
 		if i.Kind() == health.KindSettings {
-			fmt.Fprintln(w, "barnabas: warning:", printable(describeIncident(i)))
+			fmt.Fprintln(w, "barnabas: warning:", escapeControls(describeIncident(i)))
 		}
 	}
 }

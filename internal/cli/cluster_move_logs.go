@@ -30,7 +30,7 @@ func clusterMoveLogsCommand() *command {
 			f.string(&from, "from", 0, "DIR", "log directory to empty")
 			f.string(&to, "to", 0, "DIR", "destination log directory; must be in the broker's log.dirs")
 			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.completes("topic")
+			f.setCompletion("topic")
 			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.duration(&wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 		},
@@ -45,7 +45,7 @@ func clusterMoveLogsCommand() *command {
 				return badUsage("--wait requires --execute")
 			}
 			var moves []logMove
-			err = e.asking(func(ctx context.Context, a *admin) error {
+			err = e.withAdmin(func(ctx context.Context, a *admin) error {
 				dirs, err := a.logDirs(ctx, broker)
 				if err != nil {
 					return err
@@ -75,7 +75,7 @@ func clusterMoveLogsCommand() *command {
 // logDirs describes the log directories of a broker.
 func (a *admin) logDirs(ctx context.Context, broker int32) (kadm.DescribedLogDirs, error) {
 	dirs, err := a.DescribeBrokerLogDirs(ctx, broker, nil)
-	return dirs, failed(err, "cannot read the log directories of broker %d", broker)
+	return dirs, wrapFailure(err, "cannot read the log directories of broker %d", broker)
 }
 
 // planLogMoves lists the replicas in the source directory and checks that the destination directory has room for them.
@@ -86,7 +86,7 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 			return nil, &failure{what: "the broker has no log directory " + name, why: fmt.Sprintf("it has %v", sortedKeys(dirs))}
 		}
 		if dir.Err != nil {
-			return nil, failed(dir.Err, "cannot use %s", name)
+			return nil, wrapFailure(dir.Err, "cannot use %s", name)
 		}
 	}
 	moves, total := []logMove{}, int64(0)
@@ -109,7 +109,7 @@ func writeLogMoves(w io.Writer, moves []logMove) error {
 	}
 	t, total := newTable("TOPIC", ">PARTITION", ">SIZE"), int64(0)
 	for _, m := range moves {
-		t.row(m.Topic, number(m.Partition), size(m.SizeBytes))
+		t.row(m.Topic, formatNumber(m.Partition), size(m.SizeBytes))
 		total += m.SizeBytes
 	}
 	if err := t.writeTo(w); err != nil {
@@ -126,11 +126,11 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 	}
 	resp, err := a.AlterBrokerReplicaLogDirs(ctx, broker, kadm.AlterReplicaLogDirsReq{to: set})
 	if err != nil {
-		return failed(err, "cannot move replicas of broker %d", broker)
+		return wrapFailure(err, "cannot move replicas of broker %d", broker)
 	}
 	var errs []error
 	for _, r := range resp.Sorted() {
-		errs = append(errs, failed(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
+		errs = append(errs, wrapFailure(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
 	}
 	return errors.Join(errs...)
 }
@@ -138,7 +138,7 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 // watchLogMoves waits until the replicas have arrived in the destination directory.
 func (e *env) watchLogMoves(broker int32, to string, moves []logMove, wait time.Duration) error {
 	left := 0
-	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		dirs, err := a.logDirs(ctx, broker)
 		if err != nil {
 			return false, err

@@ -27,7 +27,7 @@ type mover struct {
 	rate    *int64 // bytes per second; nil leaves the cluster's current limit unchanged
 }
 
-func (m *mover) flags(f *flagSet) {
+func (m *mover) addFlags(f *flagSet) {
 	f.bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 	f.duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 	f.add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
@@ -70,7 +70,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 	}
 	var moves []ops.Move
 	waited := map[protocol.TopicPartition]bool{}
-	err := e.asking(func(ctx context.Context, a *admin) error {
+	err := e.withAdmin(func(ctx context.Context, a *admin) error {
 		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 			s.SetSizes(sizes)
 			if task.byLoad {
 				if err := a.cluster().SetLoads(ctx, s, time.Now()); err != nil {
-					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", printable(err.Error()))
+					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", escapeControls(err.Error()))
 				}
 			}
 			return task.plan(s)
@@ -149,14 +149,14 @@ func (m *mover) run(e *env, task replicaTask) error {
 	if len(waited) == 0 {
 		return nil
 	}
-	return m.finish(e, task, waited)
+	return m.electPreferredLeaders(e, task, waited)
 }
 
-// finish elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
-func (m *mover) finish(e *env, task replicaTask, waited map[protocol.TopicPartition]bool) error {
+// electPreferredLeaders elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
+func (m *mover) electPreferredLeaders(e *env, task replicaTask, waited map[protocol.TopicPartition]bool) error {
 	left := 0
 	var copies progress
-	err := e.watching(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
+	err := e.pollWithAdmin(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return false, err
@@ -216,7 +216,7 @@ func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition
 		m := &moves[i]
 		copied := int64(len(m.Added())) * sizes[m.Name()]
 		total += copied
-		t.row(m.Topic, number(m.Partition), numbers(m.From), numbers(m.To), size(copied))
+		t.row(m.Topic, formatNumber(m.Partition), formatNumbers(m.From), formatNumbers(m.To), size(copied))
 	}
 	if err := t.writeTo(w); err != nil {
 		return err
@@ -235,7 +235,7 @@ func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
 		}
 	}
 	for _, line := range lost.AppendLine(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
-		fmt.Fprintln(w, "barnabas: warning: "+printable(line))
+		fmt.Fprintln(w, "barnabas: warning: "+escapeControls(line))
 	}
 }
 

@@ -67,9 +67,9 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 			w := planWriter{dir: dir, shown: filepath.Clean(out), nodePlan: nodePlan{secure: secure, logDirs: logDirs}}
 			_, err = os.Stat(dir)
 			if errors.Is(err, fs.ErrNotExist) {
-				err = w.begin(nodes)
+				err = w.planNewCluster(nodes)
 			} else if err == nil {
-				err = w.extend(nodes)
+				err = w.addNodes(nodes)
 			}
 			if err != nil {
 				var told *failure
@@ -78,7 +78,7 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 				}
 				return &failure{what: "cannot write the plan", why: err.Error()}
 			}
-			return w.show(e)
+			return w.printSummary(e)
 		},
 	}
 }
@@ -96,11 +96,11 @@ type planWriter struct {
 	grown bool          // an existing plan is being extended
 }
 
-// begin writes the plan of a new cluster. The directory is created atomically, by renaming a temporary one.
-func (w *planWriter) begin(nodes []plannedNode) error {
+// planNewCluster writes the plan of a new cluster. The directory is created atomically, by renaming a temporary one.
+func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	w.size = len(nodes)
 	for i := range nodes {
-		w.number(&nodes[i], int32(i+1))
+		w.assignNodeID(&nodes[i], int32(i+1))
 	}
 	if err := os.MkdirAll(filepath.Dir(w.dir), 0o755); err != nil {
 		return err
@@ -130,11 +130,11 @@ func (w *planWriter) begin(nodes []plannedNode) error {
 	return os.Rename(temporary, w.dir)
 }
 
-// number assigns a node its id, and makes it a voter if there are not enough voters yet.
-func (w *planWriter) number(n *plannedNode, id int32) {
+// assignNodeID assigns a node its id, and makes it a voter if there are not enough voters yet.
+func (w *planWriter) assignNodeID(n *plannedNode, id int32) {
 	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters
 	if n.Votes {
-		w.voters = append(w.voters, n.voter())
+		w.voters = append(w.voters, n.voterEntry())
 	}
 }
 
@@ -184,8 +184,8 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
 }
 
-// extend adds nodes to a cluster that was planned before.
-func (w *planWriter) extend(nodes []plannedNode) error {
+// addNodes adds nodes to a cluster that was planned before.
+func (w *planWriter) addNodes(nodes []plannedNode) error {
 	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return &failure{what: w.shown + " already exists and does not contain a plan", do: "Use --out to name a new directory."}
@@ -211,7 +211,7 @@ func (w *planWriter) extend(nodes []plannedNode) error {
 			w.kept = append(w.kept, before[i])
 			continue
 		}
-		w.number(&n, next)
+		w.assignNodeID(&n, next)
 		next++
 		w.added = append(w.added, n)
 	}
@@ -289,7 +289,7 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 	}
 	slices.SortFunc(nodes, func(a, b plannedNode) int { return int(a.ID) - int(b.ID) })
 	for i := range nodes { // voters that were removed from the cluster have no files here, so they are left out
-		if voter := voters[number(nodes[i].ID)]; voter != "" {
+		if voter := voters[formatNumber(nodes[i].ID)]; voter != "" {
 			nodes[i].Votes = true
 			w.voters = append(w.voters, voter)
 		}
@@ -324,7 +324,7 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-func (w *planWriter) steps() planSteps {
+func (w *planWriter) nextSteps() planSteps {
 	nodes := w.added
 	if len(nodes) == 0 { // no new files: show the commands for the existing ones again
 		nodes = w.kept
@@ -357,9 +357,9 @@ func (w *planWriter) steps() planSteps {
 	return s
 }
 
-// show prints which files were written and what to do next.
-func (w *planWriter) show(e *env) error {
-	steps := w.steps()
+// printSummary prints which files were written and what to do next.
+func (w *planWriter) printSummary(e *env) error {
+	steps := w.nextSteps()
 	if w.size == 2 {
 		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
 	}

@@ -12,7 +12,7 @@ import (
 // limitRate sets the cluster-wide rate limit for reassignments. The limit is meant to stay in effect after the command ends,
 // so an interrupted command leaves nothing to clean up.
 func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
-	value := number(bytesPerSecond)
+	value := formatNumber(bytesPerSecond)
 	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, ops.ReassignmentRateKey, &value}}, false)
 	if err == nil && bytesPerSecond > 0 {
 		fmt.Fprintf(a.env.stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))

@@ -32,7 +32,7 @@ Drained brokers get replicas only if you name them.`,
 			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
 			f.string(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
 			f.bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
-			m.flags(f)
+			m.addFlags(f)
 		},
 		run: func(e *env, topics []string) error {
 			if err := o.check(topics); err != nil {
@@ -59,7 +59,7 @@ type reassignOptions struct {
 
 func (o *reassignOptions) check(topics []string) error {
 	switch {
-	case bools(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
+	case countTrue(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
 		return badUsage("this command needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
 	case o.file != "" && (len(topics) > 0 || o.allTopics):
 		return badUsage("--from-file already names the partitions: leave out the topics")
@@ -95,7 +95,7 @@ func (o *reassignOptions) task(stdin io.Reader, topics []string) (replicaTask, e
 // planner returns a function that computes the moves from the state of the cluster. The function also returns the partitions that the
 // options name.
 func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.State) ([]ops.Move, []*ops.Partition, error), error) {
-	assignment, err := assignments(o.assignment)
+	assignment, err := parseAssignments(o.assignment)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 		case err != nil:
 			return nil, nil, err
 		case o.cancel:
-			return cancelled(chosen), nil, nil
+			return cancellationMoves(chosen), nil, nil
 		case assignment != nil:
 			if len(assignment) != len(chosen) {
 				return nil, nil, badUsage("--assignment lists %s, but the command selects %d", count(len(assignment), "partition"), len(chosen))
@@ -178,7 +178,7 @@ func planPlacement(s *ops.State, chosen []*ops.Partition, replicas int, only []i
 		if !p.Place(t, wanted) {
 			why, do := "each needs its own broker, and only "+count(p.UsableBrokers(), "broker")+" can be used", ""
 			if len(only) == 0 && len(excluded) > 0 {
-				why += ", not counting the drained brokers " + numbers(excluded)
+				why += ", not counting the drained brokers " + formatNumbers(excluded)
 				do = "To use a drained broker, list it in --brokers with the others. To use all drained brokers again, run: " + metadata.UndrainCommand
 			}
 			return nil, &failure{what: fmt.Sprintf("%s-%d cannot have %s", t.Topic, t.Partition, count(wanted, "replica")), why: why, do: do}
@@ -202,7 +202,7 @@ func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
 	for _, m := range wanted {
 		i, known := s.Index(m.Name())
 		if !known {
-			return nil, failed(kerr.UnknownTopicOrPartition, "cannot reassign %s-%d", m.Topic, m.Partition)
+			return nil, wrapFailure(kerr.UnknownTopicOrPartition, "cannot reassign %s-%d", m.Topic, m.Partition)
 		}
 		m.From = s.Partitions[i].Replicas
 		for n, id := range m.To {
@@ -223,8 +223,8 @@ func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
 	return moves, nil
 }
 
-// cancelled returns the moves that cancel ongoing reassignments: the partitions get back the replicas that they had.
-func cancelled(chosen []*ops.Partition) []ops.Move {
+// cancellationMoves returns the moves that cancel ongoing reassignments: the partitions get back the replicas that they had.
+func cancellationMoves(chosen []*ops.Partition) []ops.Move {
 	moves := []ops.Move{}
 	for _, p := range chosen {
 		if p.Moving {
@@ -255,7 +255,7 @@ func partitionsNamed(s *ops.State, specs []string) ([]*ops.Partition, error) {
 		}
 		known := there[topic]
 		if known == nil {
-			return nil, failed(kerr.UnknownTopicOrPartition, "cannot find topic %s", topic)
+			return nil, wrapFailure(kerr.UnknownTopicOrPartition, "cannot find topic %s", topic)
 		}
 		var numbers []int32
 		for _, p := range known {
@@ -308,7 +308,7 @@ copied from the in-sync replicas. A drained broker gets no new replicas until a 
 "cluster balance --drained".`,
 		flags: func(f *flagSet) {
 			f.bool(&leaders, "leaders", 0, "move only leadership, not replicas; `cluster balance --leaders` undoes this")
-			m.flags(f)
+			m.addFlags(f)
 		},
 		run: func(e *env, args []string) error {
 			var ids []int32
@@ -369,7 +369,7 @@ func cannotDrain(ids []int32) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("broker %d cannot be drained", ids[0])
 	}
-	return fmt.Sprintf("brokers %s cannot be drained", numbers(ids))
+	return fmt.Sprintf("brokers %s cannot be drained", formatNumbers(ids))
 }
 
 // planLeaderDrain plans the replica reorderings that take leadership away from the given brokers.
@@ -399,7 +399,7 @@ func clusterBalanceCommand() *command {
 		flags: func(f *flagSet) {
 			f.bool(&leaders, "leaders", 0, "balance only the leaders; no data is copied")
 			f.bool(&drained, "drained", 0, "give replicas to drained brokers again")
-			m.flags(f)
+			m.addFlags(f)
 		},
 		run: func(e *env, _ []string) error {
 			return m.run(e, replicaTask{
@@ -409,7 +409,7 @@ func clusterBalanceCommand() *command {
 						excluded = s.Drained
 					}
 					if len(excluded) > 0 && !leaders {
-						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", numbers(excluded))
+						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", formatNumbers(excluded))
 					}
 					p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(excluded, s.Differing())...)
 					before := p.LeaderLoad()

@@ -32,7 +32,7 @@ run it with --rejoin before you start them again.`,
 			if filepath.Base(dir) != raftstore.DirName {
 				dir = filepath.Join(dir, raftstore.DirName)
 			}
-			err := owner.Become(dir)
+			err := owner.SwitchToOwner(dir)
 			if errors.Is(err, fs.ErrNotExist) {
 				err = nil // OpenStopped reports what is missing
 			}
@@ -115,10 +115,10 @@ func (r *recovery) writeTo(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n")
 		return err
 	}
-	fmt.Fprintf(w, "\nvoters: %s; from now on: %d\n", numbers(r.Voters), r.Node)
+	fmt.Fprintf(w, "\nvoters: %s; from now on: %d\n", formatNumbers(r.Voters), r.Node)
 	fmt.Fprintf(w, "%s: node %d can lead %d at once", count(r.Leads+r.Waiting, "partition"), r.Node, r.Leads)
 	if r.Waiting > 0 {
-		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, numbers(r.WaitFor))
+		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, formatNumbers(r.WaitFor))
 	}
 	_, err := fmt.Fprint(w, `
 

@@ -97,7 +97,7 @@ func clusterRemoveCommand() *command {
 // removeNode waits a limited time for it to stop.
 func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
-	err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.cluster().State(ctx)
 		if err != nil {
 			return false, err
@@ -138,9 +138,9 @@ func (p *removePlan) writeTo(w io.Writer) error {
 	return nil
 }
 
-// answers reports whether the broker at address responds to requests. A fenced broker may still respond, for example while
+// isResponding reports whether the broker at address responds to requests. A fenced broker may still respond, for example while
 // it starts.
-func (a *admin) answers(ctx context.Context, address string) bool {
+func (a *admin) isResponding(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, ops.BrokerTimeout)
 	defer cancel()
 	broker, err := a.cluster().At(address)
@@ -153,7 +153,7 @@ func (a *admin) answers(ctx context.Context, address string) bool {
 // remove removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
 // in between would leave a voter that is not listed as a broker and is easy to overlook.
 func (a *admin) remove(ctx context.Context, p *removePlan) error {
-	if p.Registered && a.answers(ctx, p.address) {
+	if p.Registered && a.isResponding(ctx, p.address) {
 		return &failure{what: fmt.Sprintf("broker %d cannot be removed", p.Broker), why: errRuns.Error(), do: "Stop it first.", err: errRuns}
 	}
 	if p.Votes && p.directory != [16]byte{} {
@@ -161,13 +161,13 @@ func (a *admin) remove(ctx context.Context, p *removePlan) error {
 		req.VoterID, req.VoterDirectoryID = p.Broker, p.directory
 		resp, err := request[*kmsg.RemoveRaftVoterResponse](ctx, a, req)
 		if err != nil {
-			return failed(err, "cannot remove node %d from the metadata quorum", p.Broker)
+			return wrapFailure(err, "cannot remove node %d from the metadata quorum", p.Broker)
 		}
 		// A node can stop being a broker and remain a controller. Only the quorum leader knows for certain that the
 		// controller is running, and it then rejects the request.
 		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
 		if resp.ErrorCode != kerr.VoterNotFound.Code && !p.KeepsVote {
-			if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
+			if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
 				return err
 			}
 		}
@@ -180,14 +180,14 @@ func (a *admin) remove(ctx context.Context, p *removePlan) error {
 		req.BrokerID = p.Broker
 		resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, a, req)
 		if err != nil {
-			return failed(err, "cannot unregister broker %d", p.Broker)
+			return wrapFailure(err, "cannot unregister broker %d", p.Broker)
 		}
-		if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
+		if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
 			return err
 		}
 	}
 	if !p.Registered && p.drained { // when a broker is unregistered, the cluster takes it off the drained list itself
-		if _, err := a.remember(ctx, kmsg.IncrementalAlterConfigOpSubtract, []int32{p.Broker}); err != nil {
+		if _, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpSubtract, []int32{p.Broker}); err != nil {
 			return err
 		}
 	}

@@ -28,7 +28,7 @@ func clusterCanRestartCommand() *command {
 				return err
 			}
 			var v ops.RestartVerdict
-			err = e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+			err = e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return false, err
@@ -49,7 +49,7 @@ func clusterCanRestartCommand() *command {
 				}
 				_, err := fmt.Fprintf(w, verdict, id)
 				for _, line := range slices.Concat(v.Reasons, v.Outage) {
-					_, err = fmt.Fprintln(w, "  "+printable(line))
+					_, err = fmt.Fprintln(w, "  "+escapeControls(line))
 				}
 				return err
 			})
@@ -90,5 +90,5 @@ func unknownBroker(s *ops.State, id int32) error {
 	for _, b := range s.Brokers {
 		known = append(known, b.ID)
 	}
-	return &failure{what: fmt.Sprintf("there is no broker %d", id), why: "the cluster has " + numbers(known)}
+	return &failure{what: fmt.Sprintf("there is no broker %d", id), why: "the cluster has " + formatNumbers(known)}
 }

@@ -111,8 +111,8 @@ func statusOf(s *ops.State, thin ...string) clusterStatus {
 // isSettled reports whether no reassignment is in progress and no problem remains that waiting could resolve.
 func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting && s.Moving == 0 }
 
-// expect adds a problem if the cluster knows fewer brokers than there should be.
-func (s *clusterStatus) expect(brokers int) {
+// expectBrokers adds a problem if the cluster knows fewer brokers than there should be.
+func (s *clusterStatus) expectBrokers(brokers int) {
 	if known := len(s.Brokers); known < brokers {
 		s.Problems = append(s.Problems, fmt.Sprintf("%d of %s joined the cluster", known, count(brokers, "broker")))
 		s.Healthy = false
@@ -130,7 +130,7 @@ func clusterStatusCommand() *command {
 		},
 		run: func(e *env, _ []string) error {
 			var status clusterStatus
-			err := e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+			err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 				s, err := a.cluster().State(ctx)
 				if err != nil {
 					return false, err
@@ -139,7 +139,7 @@ func clusterStatusCommand() *command {
 					return false, err
 				}
 				status = statusOf(s, a.findThin(ctx, s)...)
-				status.expect(int(brokers))
+				status.expectBrokers(int(brokers))
 				return status.isSettled(), nil
 			})
 			if err != nil {
@@ -158,9 +158,9 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 	if !s.Healthy {
 		verdict = count(len(s.Problems), "problem")
 	}
-	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", printable(s.ClusterID), verdict, count(s.Partitions, "partition"), s.Moving)
+	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", escapeControls(s.ClusterID), verdict, count(s.Partitions, "partition"), s.Moving)
 	for _, p := range s.Problems {
-		fmt.Fprintln(w, "  "+printable(p))
+		fmt.Fprintln(w, "  "+escapeControls(p))
 	}
 	fmt.Fprintln(w)
 	t := newTable(">BROKER", "ADDRESS", "RACK", "STATE", "METADATA", ">LEADS", ">REPLICAS", ">IN SYNC")
@@ -169,10 +169,10 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 		if b.Drained {
 			state += ", drained"
 		}
-		t.row(number(b.ID), textOrDash(b.Address), textOrDash(b.Rack), state, textOrDash(b.Metadata), number(b.Leads), number(b.Replicas), number(b.InSync))
+		t.row(formatNumber(b.ID), textOrDash(b.Address), textOrDash(b.Rack), state, textOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
 	}
 	for _, c := range s.Controllers {
-		t.row(number(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")
+		t.row(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")
 	}
 	return t.writeTo(w)
 }

@@ -89,7 +89,7 @@ func withPrefix(words []string, prefix string) []string {
 func (e *env) clusterNames(what string) []string {
 	e.timeout = completionWait
 	var names []string
-	e.asking(func(ctx context.Context, a *admin) (err error) {
+	e.withAdmin(func(ctx context.Context, a *admin) (err error) {
 		if what == "topic" {
 			m, err := a.topics(ctx)
 			for _, t := range m.Topics.Sorted() {

@@ -92,7 +92,7 @@ func configDescribeCommand() *command {
 			r := kmsg.NewDescribeConfigsRequestResource()
 			r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, keys
 			req.Resources = append(req.Resources, r)
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				resources, err := a.describeConfigs(ctx, req)
 				if err != nil {
 					return err
@@ -146,7 +146,7 @@ func newConfigEntry(c *kmsg.DescribeConfigsResponseResourceConfig, docs bool) co
 func writeConfigs(w io.Writer, entries []configEntry, docs bool) error {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, readable(c.Name, entryValue(&c)), strings.ToLower(c.Type), sourceText(c.Source), c.Documentation)
+			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, entryValue(&c)), strings.ToLower(c.Type), sourceText(c.Source), c.Documentation)
 			if err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func writeConfigs(w io.Writer, entries []configEntry, docs bool) error {
 		if c.ReadOnly {
 			from += ", read-only"
 		}
-		t.row(c.Name, readable(c.Name, entryValue(&c)), from)
+		t.row(c.Name, withReadableUnit(c.Name, entryValue(&c)), from)
 	}
 	return t.writeTo(w)
 }
@@ -200,7 +200,7 @@ func (a *admin) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRe
 	var resources []kmsg.DescribeConfigsResponseResource
 	for _, shard := range a.raw.RequestSharded(ctx, req) {
 		if shard.Err != nil {
-			return nil, failed(shard.Err, "cannot read settings")
+			return nil, wrapFailure(shard.Err, "cannot read settings")
 		}
 		resources = append(resources, shard.Resp.(*kmsg.DescribeConfigsResponse).Resources...)
 	}
@@ -249,11 +249,11 @@ func (a *admin) alterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, 
 	var errs []error
 	for _, shard := range a.raw.RequestSharded(ctx, req) {
 		if shard.Err != nil {
-			errs = append(errs, failed(shard.Err, "cannot change settings"))
+			errs = append(errs, wrapFailure(shard.Err, "cannot change settings"))
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", ops.DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
+			if err := brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", ops.DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
 				errs = append(errs, err)
 				continue
 			}
@@ -324,7 +324,7 @@ func configDeleteCommand() *command {
 }
 
 func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []configChange, validateOnly bool) error {
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		if _, err := a.alterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
 			return err
 		}
@@ -345,10 +345,10 @@ func configListCommand() *command {
 	return &command{
 		name: "list", summary: "List the resources that can have settings, such as topics and brokers",
 		run: func(e *env, _ []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				listed, err := a.ListConfigResources(ctx)
 				if err != nil {
-					return failed(err, "cannot list config resources")
+					return wrapFailure(err, "cannot list config resources")
 				}
 				type row struct {
 					Type string `json:"type"`

@@ -109,8 +109,8 @@ func parseSize(s string) (int64, bool) {
 	return int64(n), true
 }
 
-// readable appends a human-readable form to the numeric value of a setting: 604800000 (7d).
-func readable(key, value string) string {
+// withReadableUnit appends a human-readable form to the numeric value of a setting: 604800000 (7d).
+func withReadableUnit(key, value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n <= 0 {
 		return value

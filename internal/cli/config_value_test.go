@@ -50,7 +50,7 @@ func TestReadableConfigValues(t *testing.T) {
 		{"log.retention.hours", "168", "168"},
 		{"cleanup.policy", "delete", "delete"},
 	} {
-		if got := readable(tt.key, tt.value); got != tt.want {
+		if got := withReadableUnit(tt.key, tt.value); got != tt.want {
 			t.Errorf("%s=%s is shown as %s, want %s", tt.key, tt.value, got, tt.want)
 		}
 	}

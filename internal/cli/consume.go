@@ -60,7 +60,7 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			f.int64(&o.tail, "tail", 0, "N", "start N records before the end of each partition")
 			f.string(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
 			f.string(&o.group, "group", 'g', "GROUP", "consume as a member of this group, and commit offsets")
-			f.completes("group")
+			f.setCompletion("group")
 			f.int64(&o.max, "max", 'n', "N", "stop after N records")
 			f.bool(&o.exit, "exit", 'e', "stop at the current end of the topic")
 			f.duration(&o.wait, "wait", 'w', "DURATION", "stop after this time without new records")
@@ -76,7 +76,7 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			if o.partitions, err = partitionList(partitions); err != nil {
 				return err
 			}
-			if bools(o.fromBeginning, o.offset != nil, o.since != "", o.tail >= 0) > 1 {
+			if countTrue(o.fromBeginning, o.offset != nil, o.since != "", o.tail >= 0) > 1 {
 				return badUsage("--from-beginning, --offset, --since and --tail exclude each other")
 			}
 			if o.group != "" && (len(o.partitions) > 0 || o.offset != nil || o.since != "" || o.tail >= 0) {
@@ -94,7 +94,7 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			}
 			if !raw {
 				schemas := &schemaReader{e: e, url: cmp.Or(registry, e.getenv("BARNABAS_REGISTRY"))}
-				write = schemas.around(write, e.output == "json" || strings.Contains(format, "%k"))
+				write = schemas.wrapOutput(write, e.output == "json" || strings.Contains(format, "%k"))
 			}
 			_, err = e.consume(o, write)
 			return err
@@ -161,7 +161,7 @@ func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte,
 		return 0, err
 	}
 	defer c.cl.Close()
-	if err := c.begin(); err != nil {
+	if err := c.findStartOffsets(); err != nil {
 		return 0, err
 	}
 	if o.exit && o.group == "" {
@@ -172,14 +172,14 @@ func (e *env) consume(o consumeOptions, write func([]byte, *kgo.Record) ([]byte,
 	if err == nil && o.group != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(e.ctx), e.timeout)
 		defer cancel()
-		err = failed(c.cl.CommitMarkedOffsets(ctx), "cannot commit offsets of group %s", o.group)
+		err = wrapFailure(c.cl.CommitMarkedOffsets(ctx), "cannot commit offsets of group %s", o.group)
 	}
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }
 
-// begin looks up the start offset of each partition. With --exit it fills c.ranges; otherwise it starts consuming. In a consumer
+// findStartOffsets looks up the start offset of each partition. With --exit it fills c.ranges; otherwise it starts consuming. In a consumer
 // group the client library chooses the offsets, so begin only checks that the topics exist.
-func (c *consumer) begin() error {
+func (c *consumer) findStartOffsets() error {
 	ctx, cancel := context.WithTimeout(c.e.ctx, c.e.timeout)
 	defer cancel()
 	a := &admin{Client: kadm.NewClient(c.cl), raw: c.cl}
@@ -198,7 +198,7 @@ func (c *consumer) begin() error {
 	var end kadm.ListedOffsets
 	if c.o.exit {
 		if end, err = list(ctx, c.o.topics...); err != nil {
-			return failed(err, "cannot list offsets")
+			return wrapFailure(err, "cannot list offsets")
 		}
 	}
 	starts := map[string]map[int32]kgo.Offset{}
@@ -214,13 +214,13 @@ func (c *consumer) begin() error {
 			}
 			o, ok := from.Lookup(topic, p)
 			if !ok || o.Err != nil {
-				c.unread = append(c.unread, failed(errors.Join(o.Err, orUnknown(ok)), "cannot read %s-%d", topic, p))
+				c.unread = append(c.unread, wrapFailure(errors.Join(o.Err, orUnknown(ok)), "cannot read %s-%d", topic, p))
 				continue
 			}
 			if c.o.exit {
 				last, err := listedOffset(end, topic, p)
 				if err != nil {
-					c.unread = append(c.unread, failed(err, "cannot read %s-%d", topic, p))
+					c.unread = append(c.unread, wrapFailure(err, "cannot read %s-%d", topic, p))
 					continue
 				}
 				c.ranges = append(c.ranges, records.Range{Topic: topic, Partition: p, Start: o.Offset, End: last})
@@ -337,7 +337,7 @@ func (c *consumer) readRanges() error {
 		return printErr
 	}
 	if unread, ok := errors.AsType[*records.ReadError](err); ok {
-		return failed(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+		return wrapFailure(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
 	}
 	return err
 }
@@ -368,7 +368,7 @@ func (c *consumer) poll() error {
 			if c.joinsAgain(f.Err) {
 				continue
 			}
-			return failed(f.Err, "cannot read %s", fetchPlace(f))
+			return wrapFailure(f.Err, "cannot read %s", fetchPlace(f))
 		}
 		if err := c.print(fetches.Records()); err != nil {
 			return err
@@ -380,7 +380,7 @@ func (c *consumer) poll() error {
 		case fetches.NumRecords() > 0:
 			asked = time.Now()
 		case o.group != "" && !c.assigned.Load() && o.exit && !c.left.IsZero() && time.Since(c.left) > c.e.timeout:
-			return failed(c.leftErr, "cannot read as a member of group %s", o.group)
+			return wrapFailure(c.leftErr, "cannot read as a member of group %s", o.group)
 		case o.group != "" && !c.assigned.Load() && o.wait == 0:
 			asked = time.Now() // the group is still rebalancing
 		case idle > 0 && time.Since(asked) >= idle:
@@ -407,7 +407,7 @@ func (c *consumer) joinsAgain(err error) bool {
 	}
 	if c.assigned.Swap(false) || c.left.IsZero() {
 		c.left = time.Now()
-		fmt.Fprintf(c.e.stderr, "barnabas: warning: lost group %s, joining again: %s\n", c.o.group, printable(session.Err.Error()))
+		fmt.Fprintf(c.e.stderr, "barnabas: warning: lost group %s, joining again: %s\n", c.o.group, escapeControls(session.Err.Error()))
 	}
 	c.leftErr = session.Err
 	return true

@@ -79,7 +79,7 @@ func (c *copyFlags) parse(topics []string) (err error) {
 		return badUsage("%v", err)
 	}
 	if c.since != "" {
-		if o.Since, err = moment(c.since, time.Now()); err != nil {
+		if o.Since, err = parseMoment(c.since, time.Now()); err != nil {
 			return badUsage("--since: %v", err)
 		}
 	}
@@ -126,7 +126,7 @@ func writeCopy(w io.Writer, r *backup.Report) error {
 	writeSchemas(&b, r.Schemas)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")
 	for _, topic := range r.Topics {
-		t.row(topic.Topic, number(topic.Partitions), number(topic.Records), number(topic.Groups))
+		t.row(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
 	}
 	t.writeTo(&b)
 	for _, topic := range r.Topics {

@@ -39,23 +39,23 @@ type incompleteError struct{ message string }
 
 func (e *incompleteError) Error() string { return e.message }
 
-// failed wraps err in a failure. The format describes what was attempted, as in "cannot create topic orders". It returns nil
+// wrapFailure wraps err in a failure. The format describes what was attempted, as in "cannot create topic orders". It returns nil
 // if err is nil.
-func failed(err error, format string, args ...any) error {
+func wrapFailure(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
 	return &failure{what: fmt.Sprintf(format, args...), err: err}
 }
 
-// refused is like failed, but takes the error code of a response and the broker's message, if there is one. It returns nil
+// brokerRefusal is like failed, but takes the error code of a response and the broker's message, if there is one. It returns nil
 // for code 0.
-func refused(code int16, message *string, format string, args ...any) error {
+func brokerRefusal(code int16, message *string, format string, args ...any) error {
 	return ops.Refused(code, message, format, args...)
 }
 
-// explain converts err to a failure, and fills in a readable reason and, if one is known, a remedy.
-func (e *env) explain(err error) *failure {
+// explainError converts err to a failure, and fills in a readable reason and, if one is known, a remedy.
+func (e *env) explainError(err error) *failure {
 	var f *failure
 	var op *ops.Error
 	switch {
@@ -73,7 +73,7 @@ func (e *env) explain(err error) *failure {
 	if f.err == nil {
 		return f
 	}
-	why, do := e.reason(f.err)
+	why, do := e.reasonAndAdvice(f.err)
 	f.why = cmp.Or(f.why, why)
 	f.do = cmp.Or(f.do, do)
 	return f
@@ -84,8 +84,8 @@ func (e *env) isUnreachable(err error) bool {
 	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// reason translates an error from the client library or the network into an explanation and advice for the user.
-func (e *env) reason(err error) (why, do string) {
+// reasonAndAdvice translates an error from the client library or the network into an explanation and advice for the user.
+func (e *env) reasonAndAdvice(err error) (why, do string) {
 	var code *kerr.Error
 	var dns *net.DNSError
 	var network net.Error
@@ -97,7 +97,7 @@ func (e *env) reason(err error) (why, do string) {
 	elsewhere := "Is the broker running there? --bootstrap-server or BARNABAS_BOOTSTRAP names another one."
 	switch {
 	case errors.As(err, &code):
-		return wording(code) + " (" + code.Message + ")", remedy(code)
+		return describeErrorCode(code) + " (" + code.Message + ")", adviceForCode(code)
 	case errors.As(err, &dns):
 		return "the host name " + dns.Name + " is not known", "If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
 	case errors.Is(err, platform.ErrConnectionRefused):
@@ -109,9 +109,9 @@ func (e *env) reason(err error) (why, do string) {
 	case errors.As(err, &invalid):
 		return "the broker's certificate is invalid: " + invalid.Error(), ""
 	case errors.As(err, &op) && op.Op == "remote error":
-		return "the broker refused the TLS connection: " + op.Err.Error(), e.mismatch("A listener with ssl.client.auth=required needs a client certificate that it trusts: ssl.keystore.location.")
+		return "the broker refused the TLS connection: " + op.Err.Error(), e.probeProtocolMismatch("A listener with ssl.client.auth=required needs a client certificate that it trusts: ssl.keystore.location.")
 	case errors.Is(err, io.EOF), errors.Is(err, platform.ErrConnectionReset), errors.Is(err, platform.ErrBrokenPipe), errors.As(err, &record):
-		return "the broker at " + e.bootstrap + " closed the connection", e.mismatch("It may not be a Kafka listener; check the broker's log.")
+		return "the broker at " + e.bootstrap + " closed the connection", e.probeProtocolMismatch("It may not be a Kafka listener; check the broker's log.")
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("no answer from %s within %v", e.bootstrap, e.timeout), "--timeout waits longer. " + elsewhere
 	case errors.As(err, &network):
@@ -120,9 +120,9 @@ func (e *env) reason(err error) (why, do string) {
 	return err.Error(), ""
 }
 
-// mismatch probes which security protocol the broker expects. If the client used a different one, mismatch returns advice
+// probeProtocolMismatch probes which security protocol the broker expects. If the client used a different one, mismatch returns advice
 // that says so. If not, it returns the argument otherwise.
-func (e *env) mismatch(otherwise string) string {
+func (e *env) probeProtocolMismatch(otherwise string) string {
 	c, err := e.client()
 	servers := splitList(e.bootstrap)
 	if err != nil || len(servers) == 0 || c.Dial != nil {
@@ -143,8 +143,8 @@ func (e *env) mismatch(otherwise string) string {
 	return servers[0] + " " + r.String() + "; this client used security.protocol=" + want + ". --command-config names a file of client properties."
 }
 
-// wording describes an error code for users. It replaces the standard description where that speaks in protocol terms.
-func wording(code *kerr.Error) string {
+// describeErrorCode describes an error code for users. It replaces the standard description where that speaks in protocol terms.
+func describeErrorCode(code *kerr.Error) string {
 	switch code.Code {
 	case kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicID.Code:
 		return "there is no such topic or partition, or you may not see it"
@@ -164,8 +164,8 @@ func addressOf(err error, otherwise string) string {
 	return otherwise
 }
 
-// remedy returns advice that usually helps against an error code.
-func remedy(code *kerr.Error) string {
+// adviceForCode returns advice that usually helps against an error code.
+func adviceForCode(code *kerr.Error) string {
 	switch code.Code {
 	case kerr.SaslAuthenticationFailed.Code:
 		return "Check user and password, and sasl.mechanism; the broker's log has the reason."

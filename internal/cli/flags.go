@@ -34,8 +34,8 @@ func (f *flagSet) add(name string, short byte, value, usage string, set func(str
 	f.flags = append(f.flags, flagDef{name: name, short: short, value: value, usage: usage, global: f.global, set: set})
 }
 
-// completes sets how the shell completes the value of the flag added last; see command.complete.
-func (f *flagSet) completes(what string) { f.flags[len(f.flags)-1].complete = what }
+// setCompletion sets how the shell completes the value of the flag added last; see command.complete.
+func (f *flagSet) setCompletion(what string) { f.flags[len(f.flags)-1].complete = what }
 
 // notEmpty makes the most recently added flag reject an empty value, such as an unset shell variable. Use it for flags that
 // restrict a command, where an empty value would make the command change or disclose more than intended.

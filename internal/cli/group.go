@@ -23,9 +23,9 @@ func groupListCommand() *command {
 		name: "list", summary: "List groups",
 		flags: func(f *flagSet) {
 			f.strings(&states, "state", 's', "STATE", "only groups in this state; may be repeated")
-			f.completes("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
+			f.setCompletion("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
 			f.strings(&types, "type", 't', "TYPE", "only groups of this type: classic or consumer; may be repeated")
-			f.completes("classic|consumer")
+			f.setCompletion("classic|consumer")
 		},
 		run: func(e *env, _ []string) error {
 			type row struct {
@@ -35,7 +35,7 @@ func groupListCommand() *command {
 				ProtocolType string `json:"protocolType"`
 				Coordinator  int32  `json:"coordinator"`
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				listed, errs := ops.ListGroups(ctx, a.client(), states, types)
 				rows := []row{}
 				for _, g := range listed {
@@ -43,7 +43,7 @@ func groupListCommand() *command {
 				}
 				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
 				for _, r := range rows {
-					t.row(r.Group, textOrDash(r.State), textOrDash(r.Type), textOrDash(r.ProtocolType), number(r.Coordinator))
+					t.row(r.Group, textOrDash(r.State), textOrDash(r.Type), textOrDash(r.ProtocolType), formatNumber(r.Coordinator))
 				}
 				if len(rows) > 0 || len(errs) == 0 {
 					errs = append(errs, e.show(rows, t.writeTo))
@@ -59,16 +59,16 @@ func groupDeleteCommand() *command {
 		name: "delete", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Delete groups without members, and their offsets",
 		complete: []string{"group"},
 		run: func(e *env, groups []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				resp, err := a.DeleteGroups(ctx, groups...)
 				if len(resp) == 0 && err != nil {
-					return failed(err, "cannot delete %s", strings.Join(groups, ", "))
+					return wrapFailure(err, "cannot delete %s", strings.Join(groups, ", "))
 				}
 				deleted, errs := []string{}, []error{}
 				var lines []string
 				for _, r := range resp.Sorted() {
 					if r.Err != nil {
-						errs = append(errs, failed(r.Err, "cannot delete group %s", r.Group))
+						errs = append(errs, wrapFailure(r.Err, "cannot delete group %s", r.Group))
 						continue
 					}
 					deleted = append(deleted, r.Group)
@@ -90,20 +90,20 @@ func groupDeleteOffsetsCommand() *command {
 		complete: []string{"group"},
 		flags: func(f *flagSet) {
 			f.strings(&topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
-			f.completes("topic")
+			f.setCompletion("topic")
 		},
 		run: func(e *env, args []string) error {
 			if len(topics) == 0 {
 				return badUsage("this command needs --topic")
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				set, err := a.partitionsOf(ctx, topics)
 				if err != nil {
 					return err
 				}
 				resp, err := a.DeleteOffsets(ctx, args[0], set)
 				if err != nil {
-					return failed(err, "cannot delete offsets of group %s", args[0])
+					return wrapFailure(err, "cannot delete offsets of group %s", args[0])
 				}
 				type row struct {
 					Topic     string `json:"topic"`
@@ -113,7 +113,7 @@ func groupDeleteOffsetsCommand() *command {
 				for _, topic := range set.Sorted() {
 					for _, p := range topic.Partitions {
 						if err := resp[topic.Topic][p]; err != nil {
-							errs = append(errs, failed(err, "cannot delete the offset of group %s in %s-%d", args[0], topic.Topic, p))
+							errs = append(errs, wrapFailure(err, "cannot delete the offset of group %s in %s-%d", args[0], topic.Topic, p))
 							continue
 						}
 						rows = append(rows, row{topic.Topic, p})

@@ -55,7 +55,7 @@ func groupDescribeCommand() *command {
 		name: "describe", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show a group's state, members, assignments and lag",
 		complete: []string{"group"},
 		run: func(e *env, groups []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				described, err := a.describeGroups(ctx, groups)
 				parts := make([]func(io.Writer) error, len(described))
 				for i := range described {
@@ -64,7 +64,7 @@ func groupDescribeCommand() *command {
 				if len(described) == 0 && err != nil {
 					return err
 				}
-				return errors.Join(err, e.show(described, sections(parts...)))
+				return errors.Join(err, e.show(described, printSections(parts...)))
 			})
 		},
 	}
@@ -77,10 +77,10 @@ func groupOffsetsCommand() *command {
 		complete: []string{"group"},
 		flags: func(f *flagSet) {
 			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.completes("topic")
+			f.setCompletion("topic")
 		},
 		run: func(e *env, groups []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				type row struct {
 					Group string `json:"group"`
 					groupOffset
@@ -100,7 +100,7 @@ func groupOffsetsCommand() *command {
 						}
 						found[o.Topic] = true
 						rows = append(rows, row{group, o})
-						t.row(group, o.Topic, number(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag))
+						t.row(group, o.Topic, formatNumber(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag))
 					}
 				}
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
@@ -148,7 +148,7 @@ func (a *admin) describeGroup(ctx context.Context, name string) (d groupDescript
 		return d, err
 	}
 	if d.State == "Dead" && len(d.Members) == 0 && len(d.Offsets) == 0 {
-		return d, failed(kerr.GroupIDNotFound, "cannot describe group %s", name)
+		return d, wrapFailure(kerr.GroupIDNotFound, "cannot describe group %s", name)
 	}
 	return d, nil
 }
@@ -162,7 +162,7 @@ func (a *admin) groupOffsets(ctx context.Context, g *ops.Group) (all []groupOffs
 	owners := g.Owners()
 	offsets.Include(slices.Collect(maps.Keys(owners)))
 	if err := ops.ReadLag(ctx, a.client(), offsets); err != nil {
-		return nil, 0, failed(err, "cannot list the end offsets of the partitions of group %s", g.ID)
+		return nil, 0, wrapFailure(err, "cannot list the end offsets of the partitions of group %s", g.ID)
 	}
 	all = []groupOffset{}
 	for _, p := range offsets.Positions {
@@ -191,13 +191,13 @@ func (a *admin) committedOffsets(ctx context.Context, name string) ([]groupOffse
 
 func brokerText(b kgo.BrokerMetadata) string {
 	if b.Host == "" {
-		return number(b.NodeID)
+		return formatNumber(b.NodeID)
 	}
 	return fmt.Sprintf("%d (%s:%d)", b.NodeID, b.Host, b.Port)
 }
 
 func (d *groupDescription) writeTo(w io.Writer) error {
-	line := fmt.Sprintf("group %s  %s  coordinator %s  %s", printable(d.Group), d.State, d.Coordinator, count(len(d.Members), "member"))
+	line := fmt.Sprintf("group %s  %s  coordinator %s  %s", escapeControls(d.Group), d.State, d.Coordinator, count(len(d.Members), "member"))
 	if d.Assignor != "" {
 		line += "  assignor " + d.Assignor
 	}
@@ -211,7 +211,7 @@ func (d *groupDescription) writeTo(w io.Writer) error {
 			for _, partitions := range m.Assigned {
 				n += len(partitions)
 			}
-			t.row(m.MemberID, textOrDash(m.InstanceID), textOrDash(m.ClientID), textOrDash(m.Host), number(n))
+			t.row(m.MemberID, textOrDash(m.InstanceID), textOrDash(m.ClientID), textOrDash(m.Host), formatNumber(n))
 		}
 		if err := t.writeTo(w); err != nil {
 			return err
@@ -222,7 +222,7 @@ func (d *groupDescription) writeTo(w io.Writer) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "MEMBER")
 	for _, o := range d.Offsets {
-		t.row(o.Topic, number(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag), textOrDash(o.MemberID))
+		t.row(o.Topic, formatNumber(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag), textOrDash(o.MemberID))
 	}
 	return t.writeTo(w)
 }

@@ -32,15 +32,15 @@ type resetPlan struct {
 	hasGroups bool      // the file has several groups
 }
 
-// ways returns how many methods of choosing offsets are set.
-func (p *resetPlan) ways() int {
-	return bools(p.earliest, p.latest, p.current, p.offset != nil, p.shift != nil, p.datetime != "", p.duration != "", p.file != "")
+// countMethods returns how many methods of choosing offsets are set.
+func (p *resetPlan) countMethods() int {
+	return countTrue(p.earliest, p.latest, p.current, p.offset != nil, p.shift != nil, p.datetime != "", p.duration != "", p.file != "")
 }
 
 // setTime sets p.time from p.datetime or p.duration.
 func (p *resetPlan) setTime(now time.Time) (err error) {
 	if p.datetime != "" {
-		p.time, err = moment(p.datetime, now)
+		p.time, err = parseMoment(p.datetime, now)
 	} else if p.duration != "" {
 		p.time, err = durationAgo(p.duration, now)
 	}
@@ -78,7 +78,7 @@ func groupResetCommand() *command {
 		complete: []string{"group"},
 		flags: func(f *flagSet) {
 			f.strings(&o.topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
-			f.completes("topic")
+			f.setCompletion("topic")
 			f.bool(&o.allTopics, "all-topics", 0, "all topics for which the group has committed offsets")
 			f.bool(&o.earliest, "to-earliest", 0, "reset to the log start offset")
 			f.bool(&o.latest, "to-latest", 0, "reset to the log end offset")
@@ -92,20 +92,20 @@ func groupResetCommand() *command {
 			f.bool(&o.dryRun, "dry-run", 0, "only show what would change (the default)")
 		},
 		run: func(e *env, args []string) error {
-			if o.ways() != 1 {
+			if o.countMethods() != 1 {
 				return badUsage("this command needs one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
 			}
 			if o.execute && o.dryRun {
 				return badUsage("--execute and --dry-run exclude each other")
 			}
-			if o.file == "" && bools(len(o.topics) > 0, o.allTopics) != 1 {
+			if o.file == "" && countTrue(len(o.topics) > 0, o.allTopics) != 1 {
 				return badUsage("this command needs either --topic or --all-topics")
 			}
 			if err := o.setTime(time.Now()); err != nil {
 				return badUsage("%v", err)
 			}
 			o.group = args[0]
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				return e.resetOffsets(ctx, a, args[0], o.topics, o.resetPlan, o.execute)
 			})
 		},
@@ -145,7 +145,7 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 	}
 	if len(g.Members) > 0 {
 		return &failure{what: "cannot reset the offsets of group " + group, why: fmt.Sprintf("it has %s and is %s", count(len(g.Members), "member"), g.State),
-			do: remedy(kerr.NonEmptyGroup)}
+			do: adviceForCode(kerr.NonEmptyGroup)}
 	}
 	moves, err := e.planReset(ctx, a, g, topics, plan)
 	if err != nil {
@@ -156,7 +156,7 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
 	for _, m := range moves {
-		t.row(m.Topic, number(m.Partition), orDash(m.From), number(m.Offset), m.Note)
+		t.row(m.Topic, formatNumber(m.Partition), orDash(m.From), formatNumber(m.Offset), m.Note)
 	}
 	if !execute {
 		return e.show(moves, func(w io.Writer) error {

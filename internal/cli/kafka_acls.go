@@ -34,7 +34,7 @@ func runKafkaACLs(e *env, args []string) error {
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
-	if bools(add, remove, list) != 1 {
+	if countTrue(add, remove, list) != 1 {
 		return &usageError{message: "Command must include exactly one action: --list, --add, --remove. "}
 	}
 	if len(o.principals) > 0 && !list {
@@ -53,7 +53,7 @@ func runKafkaACLs(e *env, args []string) error {
 		return usage
 	}
 	if err != nil {
-		return &toolError{text: "Error while executing ACL command: " + e.explain(flatten(err)[0]).Error(), stdout: true}
+		return &toolError{text: "Error while executing ACL command: " + e.explainError(flattenErrors(err)[0]).Error(), stdout: true}
 	}
 	return nil
 }
@@ -67,11 +67,11 @@ func entryLines(list []acl.Binding) string {
 }
 
 func (e *env) kafkaAddACLs(o *aclOptions) error {
-	groups, err := o.grouped(true)
+	groups, err := o.groupedACLs(true)
 	if err != nil {
 		return err
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		for i := range groups {
 			fmt.Fprintf(e.stdout, "Adding ACLs for resource `%s`: \n %s \n\n", groups[i].pattern, entryLines(groups[i].entries))
 			if err := a.createACLs(ctx, groups[i].bindings()); err != nil {
@@ -83,7 +83,7 @@ func (e *env) kafkaAddACLs(o *aclOptions) error {
 }
 
 func (e *env) kafkaRemoveACLs(o *aclOptions) error {
-	groups, err := o.grouped(false)
+	groups, err := o.groupedACLs(false)
 	if err != nil {
 		return err
 	}
@@ -95,11 +95,11 @@ func (e *env) kafkaRemoveACLs(o *aclOptions) error {
 		}
 		if !o.force {
 			fmt.Fprintln(e.stdout, question)
-			if !strings.EqualFold(e.answer(), "y") {
+			if !strings.EqualFold(e.readAnswer(), "y") {
 				continue
 			}
 		}
-		err := e.asking(func(ctx context.Context, a *admin) error {
+		err := e.withAdmin(func(ctx context.Context, a *admin) error {
 			_, err := a.deleteACLs(ctx, g.filters())
 			return err
 		})
@@ -120,8 +120,8 @@ func (e *env) kafkaListACLs(o *aclOptions) error {
 	}
 	principals := o.principals
 	o.principals, o.pattern = nil, "" // without a resource, Kafka's tool lists all pattern types
-	return e.asking(func(ctx context.Context, a *admin) error {
-		list, err := a.selectACLs(ctx, o.selection(p))
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		list, err := a.selectACLs(ctx, o.selectedFilters(p))
 		if err != nil {
 			return err
 		}

@@ -63,7 +63,7 @@ func runKafkaConfigs(e *env, args []string) error {
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
-	if bools(alter, describe) != 1 {
+	if countTrue(alter, describe) != 1 {
 		return &usageError{message: "Command must include exactly one action: --describe, --alter"}
 	}
 	if len(types) == 0 {
@@ -93,7 +93,7 @@ func runKafkaConfigs(e *env, args []string) error {
 	if isDefault && !isQuota && entityType != "brokers" {
 		return &usageError{message: "--entity-default is for brokers, users, clients and ips"}
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		if isQuota {
 			lines := splitBracketed(add)
 			if addFile != "" {
@@ -206,7 +206,7 @@ func (e *env) kafkaDescribeConfigs(ctx context.Context, a *admin, k kafkaEntity,
 				return err
 			}
 			for _, b := range m.Brokers {
-				names = append(names, number(b.NodeID))
+				names = append(names, formatNumber(b.NodeID))
 			}
 			if k.plural == "brokers" {
 				names = append(names, "")
@@ -214,7 +214,7 @@ func (e *env) kafkaDescribeConfigs(ctx context.Context, a *admin, k kafkaEntity,
 		default:
 			listed, err := a.ListConfigResources(ctx, k.kind)
 			if err != nil {
-				return failed(err, "cannot list config resources")
+				return wrapFailure(err, "cannot list config resources")
 			}
 			names = listed.Names()
 			slices.Sort(names)

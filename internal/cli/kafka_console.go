@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// properties reads key=value options into a map.
-func properties(list []string) (map[string]string, error) {
+// parseKeyValues reads key=value options into a map.
+func parseKeyValues(list []string) (map[string]string, error) {
 	pairs, err := keyValues(list)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (e *env) toolProperties(pairs []string) (map[string]string, error) {
 			return nil, err
 		}
 	}
-	given, err := properties(pairs)
+	given, err := parseKeyValues(pairs)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func runKafkaConsoleProducer(e *env, args []string) error {
 	if o.topic == "" {
 		return &usageError{message: "Missing required argument \"[topic]\""}
 	}
-	reader, err := properties(append(props, readerProps...))
+	reader, err := parseKeyValues(append(props, readerProps...))
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func runKafkaConsoleConsumer(e *env, args []string) error {
 	if err != nil {
 		return err
 	}
-	formatter, err := properties(append(props, formatterProps...))
+	formatter, err := parseKeyValues(append(props, formatterProps...))
 	if err != nil {
 		return err
 	}

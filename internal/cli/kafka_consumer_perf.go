@@ -67,9 +67,9 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(cmp.Or(group, fmt.Sprintf("perf-consumer-%d", rand.IntN(100_000)))), kgo.ConsumeResetOffset(reset),
 		kgo.FetchMaxPartitionBytes(fetchSize), kgo.FetchMaxBytes(max(50<<20, fetchSize)),
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.assigned(partitionsIn(m)) }),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.assigned(-partitionsIn(m)) }),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.assigned(-partitionsIn(m)) }),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(partitionsIn(m)) }),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-partitionsIn(m)) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-partitionsIn(m)) }),
 	}
 	if topic != "" {
 		opts = append(opts, kgo.ConsumeTopics(topic))
@@ -88,7 +88,7 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	}
 	defer cl.Close()
 	if err := e.ping(cl); err != nil {
-		return failed(err, "cannot read %s", cmp.Or(topic, include))
+		return wrapFailure(err, "cannot read %s", cmp.Or(topic, include))
 	}
 	if !noHeader {
 		first := "start.time, end.time"
@@ -121,8 +121,8 @@ type consumerPerf struct {
 	joining, window time.Duration // time spent without partitions: in total, and since the last report
 }
 
-// assigned records that the group has assigned n partitions to this member, or revoked some if n is negative.
-func (p *consumerPerf) assigned(n int) {
+// noteAssigned records that the group has assigned n partitions to this member, or revoked some if n is negative.
+func (p *consumerPerf) noteAssigned(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := p.partitions
@@ -143,8 +143,8 @@ type perfPoint struct {
 	read, bytes int64
 }
 
-// figures formats the report columns, starting with data.consumed.in.MB, for the interval between two points.
-func figures(from, to perfPoint, joining time.Duration) string {
+// formatReportColumns formats the report columns, starting with data.consumed.in.MB, for the interval between two points.
+func formatReportColumns(from, to perfPoint, joining time.Duration) string {
 	const mb = 1 << 20
 	seconds := float64(max(to.at.Sub(from.at).Milliseconds(), 1)) / 1000
 	fetchMs := max((to.at.Sub(from.at) - joining).Milliseconds(), 0)
@@ -171,7 +171,7 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 			if errors.Is(f.Err, context.DeadlineExceeded) || errors.Is(f.Err, context.Canceled) || errors.As(f.Err, &session) {
 				continue // the client joins the group again by itself, until --timeout
 			}
-			return failed(f.Err, "cannot read %s", fetchPlace(f))
+			return wrapFailure(f.Err, "cannot read %s", fetchPlace(f))
 		}
 		now.at = time.Now()
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -184,7 +184,7 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 			joining := p.window
 			p.window = 0
 			p.mu.Unlock()
-			fmt.Fprintf(p.e.stdout, "%s, 0, %s\n", p.date(now.at), figures(reported, now, joining))
+			fmt.Fprintf(p.e.stdout, "%s, 0, %s\n", p.date(now.at), formatReportColumns(reported, now, joining))
 			reported = now
 		}
 	}
@@ -197,11 +197,11 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 		p.mu.Lock()
 		joining := p.joining
 		p.mu.Unlock()
-		fmt.Fprintf(p.e.stdout, "%s, %s, %s\n", p.date(start.at), p.date(now.at), figures(start, now, joining))
+		fmt.Fprintf(p.e.stdout, "%s, %s, %s\n", p.date(start.at), p.date(now.at), formatReportColumns(start, now, joining))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.e.ctx), p.e.timeout)
 	defer cancel()
-	return failed(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
+	return wrapFailure(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
 }
 
 // javaDate returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters

@@ -75,17 +75,17 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 		return err
 	}
 	e.timeout = time.Duration(timeoutMs) * time.Millisecond
-	if bools(o.list, o.describe, o.del, o.reset, o.delOffsets) != 1 {
+	if countTrue(o.list, o.describe, o.del, o.reset, o.delOffsets) != 1 {
 		return &usageError{message: "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets"}
 	}
-	if err := cmp.Or(f.exclude("all-groups", "group"), f.exclude("delete", "topic", "state", "dry-run"),
-		f.exclude("delete-offsets", "dry-run"), f.exclude("execute", "dry-run")); err != nil {
+	if err := cmp.Or(f.checkExclusive("all-groups", "group"), f.checkExclusive("delete", "topic", "state", "dry-run"),
+		f.checkExclusive("delete-offsets", "dry-run"), f.checkExclusive("execute", "dry-run")); err != nil {
 		return err
 	}
 	if !o.list && len(o.groups) == 0 && !o.allGroups {
 		return &usageError{message: "this command needs --group or --all-groups"}
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		listed, errs := ops.ListGroups(ctx, a.client(), nil, nil)
 		if len(errs) > 0 {
 			return errs[0]
@@ -164,8 +164,8 @@ func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups)
 	return nil
 }
 
-// column returns the width of a column: the length of its longest cell, but at least 15.
-func column[T any](rows []T, cell func(T) string) int {
+// columnWidth returns the width of a column: the length of its longest cell, but at least 15.
+func columnWidth[T any](rows []T, cell func(T) string) int {
 	width := 15
 	for _, r := range rows {
 		width = max(width, len(cell(r)))
@@ -175,13 +175,13 @@ func column[T any](rows []T, cell func(T) string) int {
 
 func (e *env) kafkaOffsets(d *groupDescription) {
 	group := max(15, len(d.Group))
-	topic := column(d.Offsets, func(o groupOffset) string { return o.Topic })
-	member := column(d.Offsets, func(o groupOffset) string { return o.MemberID })
-	host := column(d.Offsets, func(o groupOffset) string { return o.Host })
+	topic := columnWidth(d.Offsets, func(o groupOffset) string { return o.Topic })
+	member := columnWidth(d.Offsets, func(o groupOffset) string { return o.MemberID })
+	host := columnWidth(d.Offsets, func(o groupOffset) string { return o.Host })
 	format := fmt.Sprintf("\n%%-%ds %%-%ds %%-10s %%-15s %%-15s %%-15s %%-%ds %%-%ds %%s", group, topic, member, host)
 	fmt.Fprintf(e.stdout, format, "GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID")
 	for _, o := range d.Offsets {
-		fmt.Fprintf(e.stdout, format, d.Group, o.Topic, number(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag),
+		fmt.Fprintf(e.stdout, format, d.Group, o.Topic, formatNumber(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag),
 			textOrDash(o.MemberID), textOrDash(o.Host), textOrDash(o.ClientID))
 	}
 	fmt.Fprintln(e.stdout)
@@ -189,10 +189,10 @@ func (e *env) kafkaOffsets(d *groupDescription) {
 
 func (e *env) kafkaMembers(d *groupDescription, verbose bool) {
 	group := max(15, len(d.Group))
-	member := column(d.Members, func(m memberDescription) string { return m.MemberID })
-	instance := column(d.Members, func(m memberDescription) string { return m.InstanceID })
-	host := column(d.Members, func(m memberDescription) string { return m.Host })
-	client := column(d.Members, func(m memberDescription) string { return m.ClientID })
+	member := columnWidth(d.Members, func(m memberDescription) string { return m.MemberID })
+	instance := columnWidth(d.Members, func(m memberDescription) string { return m.InstanceID })
+	host := columnWidth(d.Members, func(m memberDescription) string { return m.Host })
+	client := columnWidth(d.Members, func(m memberDescription) string { return m.ClientID })
 	static := slices.ContainsFunc(d.Members, func(m memberDescription) bool { return m.InstanceID != "" })
 	line := func(id, instanceID, where, clientID, count, assigned string) {
 		fmt.Fprintf(e.stdout, "%-*s %-*s ", group, cmp.Or(map[bool]string{true: "GROUP"}[id == "CONSUMER-ID"], d.Group), member, id)
@@ -215,14 +215,14 @@ func (e *env) kafkaMembers(d *groupDescription, verbose bool) {
 			n += len(partitions)
 			assigned = append(assigned, topic+"("+joined(partitions)+")")
 		}
-		line(m.MemberID, m.InstanceID, m.Host, m.ClientID, number(n), cmp.Or(strings.Join(assigned, ", "), "-"))
+		line(m.MemberID, m.InstanceID, m.Host, m.ClientID, formatNumber(n), cmp.Or(strings.Join(assigned, ", "), "-"))
 	}
 }
 
 func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *kafkaGroups) error {
 	resp, err := a.DeleteGroups(ctx, o.groups...)
 	if err != nil && len(resp) == 0 {
-		return failed(err, "cannot delete groups")
+		return wrapFailure(err, "cannot delete groups")
 	}
 	var deleted, lines []string
 	for _, r := range resp.Sorted() {
@@ -262,7 +262,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 		return e.groupsError("'%s' does not exist.", o.groups[0])
 	}
 	if err != nil {
-		return failed(err, "cannot delete offsets of group %s", o.groups[0])
+		return wrapFailure(err, "cannot delete offsets of group %s", o.groups[0])
 	}
 	failedSome := slices.ContainsFunc(set.Sorted(), func(t kadm.TopicPartitions) bool {
 		return slices.ContainsFunc(t.Partitions, func(p int32) bool { return resp[t.Topic][p] != nil })
@@ -280,7 +280,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 			if err := resp[t.Topic][p]; err != nil {
 				status = "Error: " + err.Error()
 			}
-			fmt.Fprintf(e.stdout, format, t.Topic, number(p), status)
+			fmt.Fprintf(e.stdout, format, t.Topic, formatNumber(p), status)
 		}
 	}
 	fmt.Fprintln(e.stdout)
@@ -288,10 +288,10 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 }
 
 func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) error {
-	if o.ways() != 1 {
+	if o.countMethods() != 1 {
 		return &usageError{message: "Option '--reset-offsets' requires one of the following scenarios: --to-offset, --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current"}
 	}
-	if o.file == "" && bools(len(o.topics) > 0, o.allTopics) != 1 {
+	if o.file == "" && countTrue(len(o.topics) > 0, o.allTopics) != 1 {
 		return &usageError{message: "One of the reset scopes should be defined: --all-topics, --topic."}
 	}
 	plan := o.resetPlan
@@ -333,7 +333,7 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 	fmt.Fprintf(e.stdout, format, "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
 	for _, group := range o.groups {
 		for _, m := range byGroup[group] {
-			fmt.Fprintf(e.stdout, format, group, m.Topic, number(m.Partition), number(m.Offset))
+			fmt.Fprintf(e.stdout, format, group, m.Topic, formatNumber(m.Partition), formatNumber(m.Offset))
 		}
 	}
 	fmt.Fprintln(e.stdout)
@@ -345,7 +345,7 @@ func exportMoves(w io.Writer, groups []string, byGroup map[string][]resetOffset,
 	out := csv.NewWriter(w)
 	for _, group := range groups {
 		for _, m := range byGroup[group] {
-			line := []string{group, m.Topic, number(m.Partition), number(m.Offset)}
+			line := []string{group, m.Topic, formatNumber(m.Partition), formatNumber(m.Offset)}
 			if !withGroups {
 				line = line[1:]
 			}

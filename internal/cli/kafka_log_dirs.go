@@ -52,10 +52,10 @@ func runKafkaLogDirs(e *env, args []string) error {
 	if err != nil {
 		return err
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		listed, err := a.ListBrokers(ctx)
 		if err != nil {
-			return failed(err, "cannot list brokers")
+			return wrapFailure(err, "cannot list brokers")
 		}
 		var unknown []int32
 		for _, id := range brokers {

@@ -88,7 +88,7 @@ func runKafkaProducerPerf(e *env, args []string) error {
 	}
 	defer cl.Close()
 	if err := e.ping(cl); err != nil {
-		return failed(err, "cannot write to topic %s", o.topic)
+		return wrapFailure(err, "cannot write to topic %s", o.topic)
 	}
 	return o.run(e, cl)
 }
@@ -113,7 +113,7 @@ func severalValues(args []string, flag string) []string {
 }
 
 func (o *producerPerf) check(e *env) error {
-	payload := bools(o.recordSize != 0, o.payloadFile != "", o.monotonic)
+	payload := countTrue(o.recordSize != 0, o.payloadFile != "", o.monotonic)
 	switch {
 	case e.bootstrap == "":
 		return &usageError{message: "Missing required argument \"[bootstrap-server]\""}
@@ -216,7 +216,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 		if err := cl.Flush(e.ctx); err != nil {
 			return err
 		}
-		return failed(cl.EndTransaction(e.ctx, kgo.TryCommit), "cannot commit a transaction")
+		return wrapFailure(cl.EndTransaction(e.ctx, kgo.TryCommit), "cannot commit a transaction")
 	}
 	began := time.Now()
 	for i := range o.records {
@@ -225,7 +225,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 		}
 		if o.transactionalID != "" && transactionBegan.IsZero() {
 			if err := cl.BeginTransaction(); err != nil {
-				return failed(err, "cannot begin a transaction")
+				return wrapFailure(err, "cannot begin a transaction")
 			}
 			transactionBegan = time.Now()
 		}
@@ -242,7 +242,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 			defer mu.Unlock()
 			if firstErr == nil && !errors.Is(err, context.Canceled) {
 				firstErr = err
-				e.exitCode(failed(err, "cannot write to topic %s", o.topic)) // print only the first error, but immediately
+				e.exitCode(wrapFailure(err, "cannot write to topic %s", o.topic)) // print only the first error, but immediately
 			}
 		})
 		if !transactionBegan.IsZero() && sent.Sub(transactionBegan).Milliseconds() >= o.transactionMs {
@@ -264,7 +264,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 	if flushErr := cl.Flush(e.ctx); err == nil && e.ctx.Err() == nil {
 		err = flushErr
 	}
-	s.total()
+	s.printTotal()
 	mu.Lock()
 	defer mu.Unlock()
 	if err == nil && firstErr != nil {
@@ -348,8 +348,8 @@ func (s *perfStats) add(latency time.Duration, size int) {
 	s.window, s.lastReport = perfSums{}, time.Now()
 }
 
-// total prints the last line.
-func (s *perfStats) total() {
+// printTotal prints the last line.
+func (s *perfStats) printTotal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slices.Sort(s.kept)

@@ -148,10 +148,10 @@ func (a *admin) kafkaAlterQuotas(ctx context.Context, t quotaTarget, add [][2]st
 	req.Entries = append(req.Entries, entry)
 	resp, err := request[*kmsg.AlterClientQuotasResponse](ctx, a, req)
 	if err != nil {
-		return failed(err, "cannot change quotas")
+		return wrapFailure(err, "cannot change quotas")
 	}
 	for _, r := range resp.Entries {
-		if err := refused(r.ErrorCode, r.ErrorMessage, "cannot change quotas"); err != nil {
+		if err := brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change quotas"); err != nil {
 			return err
 		}
 	}
@@ -174,9 +174,9 @@ func (e *env) kafkaDescribeQuotas(ctx context.Context, a *admin, t quotaTarget) 
 	}
 	resp, err := request[*kmsg.DescribeClientQuotasResponse](ctx, a, req)
 	if err != nil {
-		return failed(err, "cannot read quotas")
+		return wrapFailure(err, "cannot read quotas")
 	}
-	if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas"); err != nil {
+	if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas"); err != nil {
 		return err
 	}
 	for _, entry := range resp.Entries {

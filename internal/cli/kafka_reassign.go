@@ -58,7 +58,7 @@ func runKafkaReassignPartitions(e *env, args []string) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		if o.list {
 			return a.kafkaListReassignments(ctx)
 		}
@@ -91,7 +91,7 @@ func (o *kafkaReassign) check() error {
 		return nil
 	}
 	switch {
-	case bools(o.generate, o.execute, o.verify, o.cancel, o.list) != 1:
+	case countTrue(o.generate, o.execute, o.verify, o.cancel, o.list) != 1:
 		return &usageError{message: "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list"}
 	case o.list:
 		return nil
@@ -146,7 +146,7 @@ func readKafkaPlan(file string) ([]ops.Move, error) {
 func (a *admin) kafkaListReassignments(ctx context.Context) error {
 	resp, err := request[*kmsg.ListPartitionReassignmentsResponse](ctx, a, kmsg.NewPtrListPartitionReassignmentsRequest())
 	if err == nil {
-		err = refused(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
+		err = brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
 	}
 	if err != nil {
 		return err
@@ -301,7 +301,7 @@ func (a *admin) kafkaExecute(ctx context.Context, s *ops.State, plan []ops.Move,
 	fmt.Fprintf(out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", planJSON(current))
 	if o.throttle >= 0 || o.dirThrottle >= 0 {
 		fmt.Fprintln(out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
-		if err := a.throttle(ctx, withOngoing(s, moves), o); err != nil {
+		if err := a.setThrottles(ctx, withOngoing(s, moves), o); err != nil {
 			return err
 		}
 	}
@@ -339,8 +339,8 @@ func withOngoing(s *ops.State, moves []ops.Move) []ops.Move {
 	return all
 }
 
-// throttle sets the replication throttles on the brokers and topics that the moves involve.
-func (a *admin) throttle(ctx context.Context, moves []ops.Move, o *kafkaReassign) error {
+// setThrottles sets the replication throttles on the brokers and topics that the moves involve.
+func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, o *kafkaReassign) error {
 	set := func(key, value string) kadm.AlterConfig {
 		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
 	}
@@ -366,18 +366,18 @@ func (a *admin) throttle(ctx context.Context, moves []ops.Move, o *kafkaReassign
 			if f := followers[topic]; len(f) > 0 {
 				configs = append(configs, set(followerReplicas, strings.Join(f, ",")))
 			}
-			if err := altered(a.AlterTopicConfigs(ctx, configs, topic)); err != nil {
+			if err := firstAlterError(a.AlterTopicConfigs(ctx, configs, topic)); err != nil {
 				return err
 			}
 		}
 		rate := fmt.Sprint(o.throttle)
-		if err := altered(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(leaderRate, rate), set(followerRate, rate)}, brokers...)); err != nil {
+		if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(leaderRate, rate), set(followerRate, rate)}, brokers...)); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.stdout, "The inter-broker throttle limit was set to %d B/s\n", o.throttle)
 	}
 	if o.dirThrottle >= 0 {
-		if err := altered(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(logDirRate, fmt.Sprint(o.dirThrottle))}, brokers...)); err != nil {
+		if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(logDirRate, fmt.Sprint(o.dirThrottle))}, brokers...)); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.stdout, "The replica-alter-dir throttle limit was set to %d B/s\n", o.dirThrottle)
@@ -385,14 +385,14 @@ func (a *admin) throttle(ctx context.Context, moves []ops.Move, o *kafkaReassign
 	return nil
 }
 
-// altered returns the first error of a call that altered settings.
-func altered(all kadm.AlterConfigsResponses, err error) error {
+// firstAlterError returns the first error of a call that altered settings.
+func firstAlterError(all kadm.AlterConfigsResponses, err error) error {
 	if err != nil {
-		return failed(err, "cannot set throttles")
+		return wrapFailure(err, "cannot set throttles")
 	}
 	for _, r := range all {
 		if r.Err != nil {
-			return failed(r.Err, "cannot set the throttle of %s", r.Name)
+			return wrapFailure(r.Err, "cannot set the throttle of %s", r.Name)
 		}
 	}
 	return nil
@@ -419,11 +419,11 @@ func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Mov
 		return configs
 	}
 	fmt.Fprintln(a.env.stdout, "Clearing broker-level throttles on brokers", joined(brokers))
-	if err := altered(a.AlterBrokerConfigs(ctx, remove(leaderRate, followerRate, logDirRate), brokers...)); err != nil || len(topics) == 0 {
+	if err := firstAlterError(a.AlterBrokerConfigs(ctx, remove(leaderRate, followerRate, logDirRate), brokers...)); err != nil || len(topics) == 0 {
 		return err
 	}
 	fmt.Fprintf(a.env.stdout, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), strings.Join(topics, ","))
-	return altered(a.AlterTopicConfigs(ctx, remove(leaderReplicas, followerReplicas), topics...))
+	return firstAlterError(a.AlterTopicConfigs(ctx, remove(leaderReplicas, followerReplicas), topics...))
 }
 
 // logDirTarget is a replica that a plan puts into a certain log directory.
@@ -532,7 +532,7 @@ func (a *admin) kafkaCancel(ctx context.Context, s *ops.State, plan []ops.Move, 
 			chosen = append(chosen, p)
 		}
 	}
-	moves := cancelled(chosen)
+	moves := cancellationMoves(chosen)
 	if len(moves) == 0 {
 		fmt.Fprintln(a.env.stdout, "None of the specified partition reassignments are active.")
 	} else {

@@ -29,7 +29,7 @@ func runKafkaDelegationTokens(e *env, args []string) error {
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
-	if bools(create, renew, expire, describe) != 1 {
+	if countTrue(create, renew, expire, describe) != 1 {
 		return &usageError{message: "Command must include exactly one action: --create, --renew, --expire or --describe"}
 	}
 	who, err := parsePrincipals(owners)
@@ -45,7 +45,7 @@ func runKafkaDelegationTokens(e *env, args []string) error {
 		return &usageError{message: "Missing required argument \"[hmac]\""}
 	}
 	const minutes = "2006-01-02T15:04"
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		switch {
 		case create:
 			fmt.Fprintf(e.stdout, "Calling create token operation with renewers :%v , max-life-time-period :%d\n", principalTexts(others...), lifetimeMs)

@@ -142,8 +142,8 @@ func (e *env) parseTool(f *toolFlags, args []string) error {
 	return nil
 }
 
-// exclude returns an error, in Kafka's words, if the named option is given together with any of the other listed options.
-func (f *toolFlags) exclude(name string, others ...string) error {
+// checkExclusive returns an error, in Kafka's words, if the named option is given together with any of the other listed options.
+func (f *toolFlags) checkExclusive(name string, others ...string) error {
 	for _, other := range others {
 		if f.long(name).given && f.long(other).given {
 			return &usageError{message: fmt.Sprintf(`Option "[%s]" can't be used with option "[%s]"`, other, name)}

@@ -53,18 +53,18 @@ func runKafkaTopics(e *env, args []string) error {
 	if err := e.parseTool(f, args); err != nil {
 		return err
 	}
-	if bools(o.create, o.list, o.describe, o.alter, o.del) != 1 {
+	if countTrue(o.create, o.list, o.describe, o.alter, o.del) != 1 {
 		return &usageError{message: "Command must include exactly one action: --list, --describe, --create, --alter or --delete"}
 	}
-	if err := cmp.Or(f.exclude("alter", "config", "replication-factor"),
-		f.exclude("delete", "config", "partitions", "replication-factor", "replica-assignment", "topics-with-overrides",
+	if err := cmp.Or(f.checkExclusive("alter", "config", "replication-factor"),
+		f.checkExclusive("delete", "config", "partitions", "replication-factor", "replica-assignment", "topics-with-overrides",
 			"under-replicated-partitions", "unavailable-partitions", "under-min-isr-partitions", "at-min-isr-partitions")); err != nil {
 		return err
 	}
 	if (o.create || o.alter || o.del) && o.topic == "" {
 		return &usageError{message: "Missing required argument \"[topic]\""}
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		if o.create {
 			return e.kafkaCreateTopic(ctx, a, &o)
 		}
@@ -114,7 +114,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) er
 	if err != nil {
 		return err
 	}
-	assignment, err := assignments(o.assignment)
+	assignment, err := parseAssignments(o.assignment)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) er
 	}
 	created, err := a.createTopics(ctx, []string{o.topic}, o.partitions, o.replicas, assignment, configs, false)
 	if err != nil {
-		return failed(err, "cannot create topic %s", o.topic)
+		return wrapFailure(err, "cannot create topic %s", o.topic)
 	}
 	for _, r := range created {
 		switch {
@@ -139,7 +139,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) er
 }
 
 func (e *env) kafkaAlterTopics(ctx context.Context, a *admin, names []string, o *kafkaTopics) error {
-	assignment, err := assignments(o.assignment)
+	assignment, err := parseAssignments(o.assignment)
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 			}
 			leader := "none"
 			if p.Leader >= 0 {
-				leader = number(p.Leader)
+				leader = formatNumber(p.Leader)
 			}
 			fmt.Fprintf(e.stdout, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\tElr: \tLastKnownElr: \n",
 				t.Name, p.Partition, leader, joined(p.Replicas), joined(p.ISR))
@@ -243,7 +243,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 	if pairs != "" {
 		return &usageError{message: "--topic-partitions is not supported here: use --topic and --partitions"}
 	}
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		m, err := a.topics(ctx)
 		if err != nil {
 			return err
@@ -266,7 +266,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 			switch {
 			case len(only) > 0 && !slices.Contains(only, o.Partition):
 			case o.Err != nil:
-				errs = append(errs, failed(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
+				errs = append(errs, wrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
 			case o.Offset >= 0:
 				fmt.Fprintf(e.stdout, "%s:%d:%d\n", o.Topic, o.Partition, o.Offset)
 			}

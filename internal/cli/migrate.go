@@ -33,8 +33,8 @@ next step; see 'barnabas migrate --help'.`,
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
-				m, err := a.migration(ctx, supported)
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				m, err := a.readMigration(ctx, supported)
 				if err != nil {
 					return err
 				}
@@ -69,8 +69,8 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 				}
 			}
 			var v kraft.Verdict
-			err = e.watching(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-				m, err := a.migration(ctx, supported)
+			err = e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
+				m, err := a.readMigration(ctx, supported)
 				switch {
 				case err != nil:
 					return false, err
@@ -101,19 +101,19 @@ func writeVerdict(w io.Writer, v kraft.Verdict) error {
 	}
 	_, err := fmt.Fprintln(w, verdict+v.Step)
 	for _, line := range v.Reasons {
-		_, err = fmt.Fprintln(w, "  "+printable(line))
+		_, err = fmt.Fprintln(w, "  "+escapeControls(line))
 	}
 	for _, line := range v.Notes {
-		_, err = fmt.Fprintln(w, "  note: "+printable(line))
+		_, err = fmt.Fprintln(w, "  note: "+escapeControls(line))
 	}
 	return err
 }
 
 func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
-	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", printable(p.ClusterID), count(p.Partitions, "partition"), numbers(p.Controllers), printable(p.Features))
+	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", escapeControls(p.ClusterID), count(p.Partitions, "partition"), formatNumbers(p.Controllers), escapeControls(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
-		t.row(number(b.ID), b.Program, number(b.Replicas), size(b.DataBytes), size(b.FreeBytes), textOrDash(b.Listeners))
+		t.row(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), size(b.DataBytes), size(b.FreeBytes), textOrDash(b.Listeners))
 	}
 	if err := t.writeTo(w); err != nil {
 		return err
@@ -126,15 +126,15 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 			fmt.Fprintf(w, "\n%s:\n", section.heading)
 		}
 		for _, line := range section.lines {
-			fmt.Fprintln(w, "  "+printable(line))
+			fmt.Fprintln(w, "  "+escapeControls(line))
 		}
 	}
 	fmt.Fprintln(w)
 	return writeVerdict(w, p.Next)
 }
 
-// migration reads the state of a cluster in KRaft mode.
-func (a *admin) migration(ctx context.Context, supported []metadata.FeatureRange) (*kraft.Migration, error) {
+// readMigration reads the state of a cluster in KRaft mode.
+func (a *admin) readMigration(ctx context.Context, supported []metadata.FeatureRange) (*kraft.Migration, error) {
 	m, err := kraft.Read(ctx, a.cluster(), a.raw, supported)
 	if errors.Is(err, kraft.ErrZooKeeper) {
 		return nil, &failure{what: err.Error(), do: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}

@@ -86,13 +86,13 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 	return nodes, nil
 }
 
-func (n *plannedNode) at(port int) string { return net.JoinHostPort(n.Host, strconv.Itoa(port)) }
+func (n *plannedNode) addressAt(port int) string { return net.JoinHostPort(n.Host, strconv.Itoa(port)) }
 
 // address is where clients connect.
-func (n *plannedNode) address() string { return n.at(n.Port) }
+func (n *plannedNode) address() string { return n.addressAt(n.Port) }
 
-// voter is the entry of a controller in controller.quorum.voters.
-func (n *plannedNode) voter() string { return fmt.Sprintf("%d@%s", n.ID, n.at(n.Port+1)) }
+// voterEntry is the entry of a controller in controller.quorum.voters.
+func (n *plannedNode) voterEntry() string { return fmt.Sprintf("%d@%s", n.ID, n.addressAt(n.Port+1)) }
 
 // properties is the server.properties of one node.
 func (p *nodePlan) properties(n *plannedNode) string {

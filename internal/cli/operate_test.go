@@ -75,9 +75,9 @@ func TestRollingRestart(t *testing.T) {
 		o.run(0, "cluster", "can-restart", id, "--wait", "1m")
 		b := brokers[id[0]-'1']
 		b.Restart()
-		for deadline := time.Now().Add(time.Minute); b.Broker().Behind() > 0; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); b.Broker().ReplicasBehind() > 0; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%d replicas of broker %s are not in sync after a minute", b.Broker().Behind(), id)
+				t.Fatalf("%d replicas of broker %s are not in sync after a minute", b.Broker().ReplicasBehind(), id)
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (t *table) writeTo(w io.Writer) error {
 	}
 	for _, row := range t.rows {
 		for i := range row {
-			row[i] = printable(row[i])
+			row[i] = escapeControls(row[i])
 			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
 		}
 	}
@@ -63,8 +63,8 @@ func (t *table) writeTo(w io.Writer) error {
 	return b.Flush()
 }
 
-// printable escapes the control characters in s, so that s cannot manipulate a terminal.
-func printable(s string) string {
+// escapeControls escapes the control characters in s, so that s cannot manipulate a terminal.
+func escapeControls(s string) string {
 	for _, r := range s {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == utf8.RuneError {
 			quoted := strconv.Quote(s)
@@ -93,7 +93,9 @@ func (e *env) done(results any, lines ...string) error {
 	})
 }
 
-func number[T ~int | ~int16 | ~int32 | ~int64](n T) string { return strconv.FormatInt(int64(n), 10) }
+func formatNumber[T ~int | ~int16 | ~int32 | ~int64](n T) string {
+	return strconv.FormatInt(int64(n), 10)
+}
 
 // orDash formats n, or returns "-" if n is negative, which means unknown.
 func orDash(n int64) string {
@@ -110,11 +112,11 @@ func textOrDash(s string) string {
 	return s
 }
 
-func numbers(list []int32) string { return ops.FormatIDs(list) }
+func formatNumbers(list []int32) string { return ops.FormatIDs(list) }
 
 func size(n int64) string { return ops.FormatSize(n) }
 
-func timestamp(ms int64) string {
+func formatTimestamp(ms int64) string {
 	if ms < 0 {
 		return "-"
 	}

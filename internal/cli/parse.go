@@ -66,9 +66,9 @@ func topicPartitions(s string) (topic string, partitions []int32, err error) {
 	return topic, partitions, err
 }
 
-// moment parses a point in time: milliseconds since 1970, RFC 3339 (local time if it has no zone), a date, or a duration
+// parseMoment parses a point in time: milliseconds since 1970, RFC 3339 (local time if it has no zone), a date, or a duration
 // before now such as -1h.
-func moment(s string, now time.Time) (time.Time, error) {
+func parseMoment(s string, now time.Time) (time.Time, error) {
 	if ms, err := strconv.ParseInt(s, 10, 64); err == nil && ms >= 0 {
 		return time.UnixMilli(ms), nil
 	}

@@ -22,7 +22,7 @@ func TestMomentReadsTheFormsThatPeopleWrite(t *testing.T) {
 		{"0", "1970-01-01T00:00:00Z"},
 		{"tomorrow", ""}, {"", ""}, {"-", ""}, {"-5", ""}, {"2026-13-01", ""},
 	} {
-		got, err := moment(tt.text, now)
+		got, err := parseMoment(tt.text, now)
 		if (err != nil) != (tt.want == "") || err == nil && got.UTC().Format(time.RFC3339Nano) != tt.want {
 			t.Errorf("%q is %v, %v, not %s", tt.text, got.UTC().Format(time.RFC3339Nano), err, tt.want)
 		}

@@ -18,7 +18,7 @@ type passwordSource struct {
 	stdin, generate bool
 }
 
-func (p *passwordSource) flags(f *flagSet) {
+func (p *passwordSource) addFlags(f *flagSet) {
 	f.string(&p.file, "password-file", 0, "FILE", "read the password from this file, without the line end")
 	f.string(&p.variable, "password-env", 0, "NAME", "read the password from this environment variable")
 	f.bool(&p.stdin, "password-stdin", 0, "read the password from standard input, without the line end")
@@ -32,7 +32,7 @@ const passwordMaxBytes = 4096
 
 // read returns the password, and reports whether it was generated and therefore has to be shown.
 func (p *passwordSource) read(e *env, user string) (password string, made bool, err error) {
-	if n := bools(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
+	if n := countTrue(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
 		return "", false, badUsage("use only one of --password-file, --password-env, --password-stdin and --generate")
 	}
 	switch {
@@ -89,7 +89,7 @@ func (e *env) askPassword(user string) (string, error) {
 func (e *env) readHidden(terminal int, prompt string) (string, error) {
 	before, err := term.GetState(terminal)
 	if err != nil {
-		return "", failed(err, "cannot read the password")
+		return "", wrapFailure(err, "cannot read the password")
 	}
 	fmt.Fprint(e.stderr, prompt)
 	defer fmt.Fprintln(e.stderr)
@@ -102,7 +102,7 @@ func (e *env) readHidden(terminal int, prompt string) (string, error) {
 	}()
 	select {
 	case err := <-done:
-		return string(line), failed(err, "cannot read the password")
+		return string(line), wrapFailure(err, "cannot read the password")
 	case <-e.ctx.Done():
 		term.Restore(terminal, before)
 		return "", e.ctx.Err()

@@ -56,15 +56,15 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 			f.strings(&headers, "header", 'H', "KEY=VALUE", "a header of all records; may be repeated")
 			f.int32(&o.partition, "partition", 'p', "N", "partition to write to (default: chosen by key, or any if there is no key)")
 			f.string(&o.codec, "compression", 'z', "CODEC", "none, gzip, snappy, lz4 or zstd")
-			f.completes("none|gzip|snappy|lz4|zstd")
+			f.setCompletion("none|gzip|snappy|lz4|zstd")
 			f.string(&o.acks, "acks", 0, "all|1|0", "acknowledgements to wait for (default: all)")
-			f.completes("all|1|0")
+			f.setCompletion("all|1|0")
 			f.bool(&o.json, "json", 'j', "parse each line as a JSON object")
 			f.string(&o.null, "null", 0, "TEXT", "text that stands for a null key or value; in a compacted topic a null value deletes its key")
 			f.string(&o.file, "file", 'f', "FILE", "read this file instead of standard input")
 			f.int64(&o.timestampMs, "timestamp", 0, "MS", "the timestamp of all records")
 			f.bool(&o.repeatable, "no-idempotence", 0, "disable the idempotent producer; a retry may then write a record twice")
-			o.schemas.flags(f)
+			o.schemas.addFlags(f)
 			f.bool(&quiet, "quiet", 'q', "do not print the number of records")
 		},
 		run: func(e *env, args []string) error {
@@ -95,7 +95,7 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 				defer file.Close()
 				in = file
 			}
-			n, err := e.produce(in, o, e.produced())
+			n, err := e.produce(in, o, e.produceCallback())
 			if err != nil && n > 0 {
 				err = errors.Join(err, &failure{what: count(n, "record") + " had been written before"})
 			}
@@ -107,8 +107,8 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 	}
 }
 
-// produced returns the callback for each acknowledged record.
-func (e *env) produced() func(*kgo.Record) {
+// produceCallback returns the callback for each acknowledged record.
+func (e *env) produceCallback() func(*kgo.Record) {
 	if e.output != "json" {
 		return func(*kgo.Record) {}
 	}
@@ -169,7 +169,7 @@ func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Rec
 	}
 	defer cl.Close()
 	if err := e.ping(cl); err != nil {
-		return 0, failed(err, "cannot write to topic %s", o.topic)
+		return 0, wrapFailure(err, "cannot write to topic %s", o.topic)
 	}
 	var mu sync.Mutex
 	var firstErr error
@@ -227,7 +227,7 @@ func (e *env) produce(in io.Reader, o produceOptions, acknowledged func(*kgo.Rec
 	defer mu.Unlock()
 	switch {
 	case firstErr != nil:
-		return written, failed(firstErr, "cannot write to topic %s", o.topic)
+		return written, wrapFailure(firstErr, "cannot write to topic %s", o.topic)
 	case readErr != nil:
 		return written, readErr
 	}

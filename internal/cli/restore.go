@@ -90,7 +90,7 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 // writeRestore prints each change of a restore, and a summary that begins with the verb.
 func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintln(&b, printable(fmt.Sprintf(format, args...))) }
+	line := func(format string, args ...any) { fmt.Fprintln(&b, escapeControls(fmt.Sprintf(format, args...))) }
 	for _, a := range r.ACLs {
 		line("ACL: %s", aclText(a.Binding()))
 	}
@@ -119,9 +119,9 @@ func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 			note = count(int(topic.Present), "record") + " already there"
 		}
 		if topic.WithRecords {
-			t.row(topic.Topic, number(topic.Partitions), number(topic.Records), number(topic.Groups), note)
+			t.row(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups), note)
 		}
-		created += bools(topic.Created)
+		created += countTrue(topic.Created)
 		records += int(topic.Records)
 	}
 	if len(t.rows) > 0 {
@@ -134,6 +134,6 @@ func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 
 func writeSchemas(b *strings.Builder, schemas []backup.Schema) {
 	for _, s := range schemas {
-		fmt.Fprintf(b, "schema: %s version %d, id %d\n", printable(s.Subject), s.Version, s.ID)
+		fmt.Fprintf(b, "schema: %s version %d, id %d\n", escapeControls(s.Subject), s.Version, s.ID)
 	}
 }

@@ -52,18 +52,18 @@ func schemaListCommand() *command {
 		name: "list", args: "[SUBJECT]...", maxArgs: -1, summary: "List subjects with their newest schemas, or all versions of the given subjects",
 		flags: func(f *flagSet) { registryFlag(f, &url) },
 		run: func(e *env, subjects []string) error {
-			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
+			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				rows := []schemaRow{}
 				if len(subjects) == 0 {
 					names, err := registry.Subjects(ctx)
 					if err != nil {
-						return failed(err, "cannot list subjects")
+						return wrapFailure(err, "cannot list subjects")
 					}
 					slices.Sort(names)
 					for _, name := range names {
 						s, err := registry.SchemaByVersion(ctx, name, -1)
 						if err != nil {
-							return failed(err, "cannot read the newest schema of %s", name)
+							return wrapFailure(err, "cannot read the newest schema of %s", name)
 						}
 						rows = append(rows, newSchemaRow(s))
 					}
@@ -71,7 +71,7 @@ func schemaListCommand() *command {
 				for _, subject := range subjects {
 					all, err := registry.Schemas(ctx, subject)
 					if err != nil {
-						return failed(err, "cannot read the schemas of %s", subject)
+						return wrapFailure(err, "cannot read the schemas of %s", subject)
 					}
 					for _, s := range all {
 						rows = append(rows, newSchemaRow(s))
@@ -79,7 +79,7 @@ func schemaListCommand() *command {
 				}
 				t := newTable("SUBJECT", ">VERSION", ">ID", "TYPE")
 				for _, r := range rows {
-					t.row(r.Subject, number(r.Version), number(r.ID), r.Type)
+					t.row(r.Subject, formatNumber(r.Version), formatNumber(r.ID), r.Type)
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -93,7 +93,7 @@ func schemaShowCommand() *command {
 		name: "show", args: "SUBJECT[:VERSION]|ID", minArgs: 1, maxArgs: 1, summary: "Print a schema: the newest of a subject, one of its versions, or the one with an id",
 		flags: func(f *flagSet) { registryFlag(f, &url) },
 		run: func(e *env, args []string) error {
-			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
+			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				found, err := findSchema(ctx, registry, args[0])
 				if err != nil {
 					return err
@@ -111,7 +111,7 @@ func schemaShowCommand() *command {
 func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRow, error) {
 	if id, err := strconv.Atoi(name); err == nil {
 		s, err := registry.SchemaByID(ctx, id)
-		return schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}, failed(err, "cannot read schema %d", id)
+		return schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}, wrapFailure(err, "cannot read schema %d", id)
 	}
 	subject, version := name, -1
 	if i := strings.LastIndexByte(subject, ':'); i > 0 {
@@ -120,7 +120,7 @@ func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRo
 		}
 	}
 	s, err := registry.SchemaByVersion(ctx, subject, version)
-	return newSchemaRow(s), failed(err, "cannot read the schema of %s", name)
+	return newSchemaRow(s), wrapFailure(err, "cannot read the schema of %s", name)
 }
 
 func schemaCheckCommand() *command {
@@ -134,10 +134,10 @@ func schemaCheckCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
+			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				answer, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
 				if err != nil {
-					return failed(err, "cannot check the schema")
+					return wrapFailure(err, "cannot check the schema")
 				}
 				result := struct {
 					Compatible bool     `json:"compatible"`
@@ -170,10 +170,10 @@ func schemaRegisterCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.schemas(url, func(ctx context.Context, registry *sr.Client) error {
+			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				made, err := registry.CreateSchema(ctx, args[0], s)
 				if err != nil {
-					return failed(err, "cannot register the schema")
+					return wrapFailure(err, "cannot register the schema")
 				}
 				row := newSchemaRow(made)
 				row.Schema = ""
@@ -213,9 +213,9 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	return sr.Schema{Schema: string(text), Type: t}, nil
 }
 
-// schemas calls f with a schema registry client. The context of f expires after --timeout.
-func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) error {
-	registry, err := e.registry(url)
+// withRegistry calls f with a schema registry client. The context of f expires after --timeout.
+func (e *env) withRegistry(url string, f func(context.Context, *sr.Client) error) error {
+	registry, err := e.registryClient(url)
 	if err != nil {
 		return err
 	}
@@ -224,15 +224,18 @@ func (e *env) schemas(url string, f func(context.Context, *sr.Client) error) err
 	return f(ctx, registry)
 }
 
-// registry returns a schema registry client that uses the same credentials as the Kafka client.
-func (e *env) registry(url string) (*sr.Client, error) {
+// registryClient returns a schema registry client that uses the same credentials as the Kafka client.
+func (e *env) registryClient(url string) (*sr.Client, error) {
 	c, err := e.client()
 	if err != nil {
 		return nil, err
 	}
 	urls := splitList(cmp.Or(url, e.getenv("BARNABAS_REGISTRY")))
 	if len(urls) == 0 {
-		if err := e.asking(func(ctx context.Context, a *admin) error { urls, err = a.registries(ctx, c.Protocol.TLS()); return err }); err != nil {
+		if err := e.withAdmin(func(ctx context.Context, a *admin) error {
+			urls, err = a.registryURLs(ctx, c.Protocol.TLS())
+			return err
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -266,13 +269,13 @@ func addToken(r *http.Request, mechanism sasl.Mechanism) error {
 
 var errNoRegistry = &failure{what: "the cluster has no schema registry", why: "no broker has barnabas.http.listeners for this client", do: "--registry or BARNABAS_REGISTRY names another one."}
 
-// registries returns the URLs of the cluster's own registry, from the settings of the brokers. If the client uses TLS, only
+// registryURLs returns the URLs of the cluster's own registry, from the settings of the brokers. If the client uses TLS, only
 // HTTPS URLs are returned, so that its password is never sent unencrypted.
-func (a *admin) registries(ctx context.Context, encrypted bool) (urls []string, err error) {
+func (a *admin) registryURLs(ctx context.Context, encrypted bool) (urls []string, err error) {
 	const key = "barnabas.http.listeners"
 	brokers, err := a.ListBrokers(ctx)
 	if err != nil {
-		return nil, failed(err, "cannot list brokers")
+		return nil, wrapFailure(err, "cannot list brokers")
 	}
 	for _, b := range brokers {
 		req := kmsg.NewPtrDescribeConfigsRequest()

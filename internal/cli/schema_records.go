@@ -35,7 +35,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 		return nil, 0, nil
 	}
 	if s.schemas == nil {
-		registry, err := s.e.registry(s.url)
+		registry, err := s.e.registryClient(s.url)
 		if err != nil && s.url != "" {
 			return nil, 0, err
 		}
@@ -56,7 +56,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
 	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500) {
 		if s.url != "" {
-			return nil, 0, failed(err, "cannot read schema %d", id)
+			return nil, 0, wrapFailure(err, "cannot read schema %d", id)
 		}
 		s.isAbsent = true
 	}
@@ -66,14 +66,14 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 
 func (s *schemaReader) warn(r *kgo.Record, err error) {
 	if !s.warned {
-		fmt.Fprintf(s.e.stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, printable(err.Error()))
+		fmt.Fprintf(s.e.stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, escapeControls(err.Error()))
 	}
 	s.warned = true
 }
 
-// around wraps write, so that keys and values that have a schema are shown as JSON. With -o json the decoded form is printed
+// wrapOutput wraps write, so that keys and values that have a schema are shown as JSON. With -o json the decoded form is printed
 // in addition to the raw bytes, so that produce --json can still write the same record.
-func (s *schemaReader) around(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
+func (s *schemaReader) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
 	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
 		var j records.JSON
 		if showsKeys {
@@ -114,7 +114,7 @@ type schemaWriter struct {
 	keys, values *serde.Codec // nil without a schema
 }
 
-func (w *schemaWriter) flags(f *flagSet) {
+func (w *schemaWriter) addFlags(f *flagSet) {
 	f.string(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON values with this schema; latest uses the subject TOPIC-value")
 	f.string(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON keys with this schema; latest uses the subject TOPIC-key")
 	f.string(&w.message, "message", 0, "NAME", "Protobuf message type of the values (default: the first in the schema)")
@@ -129,7 +129,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 	if w.valueSchema == "" && w.keySchema == "" {
 		return nil
 	}
-	return e.schemas(w.url, func(ctx context.Context, registry *sr.Client) error {
+	return e.withRegistry(w.url, func(ctx context.Context, registry *sr.Client) error {
 		codecOf := func(name, subject string) (*serde.Codec, error) {
 			switch name {
 			case "":
@@ -142,7 +142,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 				return nil, err
 			}
 			codec, err := serde.NewSchemas(registry).Codec(serde.InContextOf(ctx, name), found.ID)
-			return codec, failed(err, "cannot use the schema of %s", name)
+			return codec, wrapFailure(err, "cannot use the schema of %s", name)
 		}
 		var err1, err2 error
 		w.keys, err1 = codecOf(w.keySchema, topic+"-key")

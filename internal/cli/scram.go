@@ -46,16 +46,16 @@ func (a *admin) scramUsers(ctx context.Context, names ...string) ([]scramCredent
 	}
 	resp, err := request[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, a, req)
 	if err != nil {
-		return nil, failed(err, "cannot list users")
+		return nil, wrapFailure(err, "cannot list users")
 	}
-	if err := refused(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
+	if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
 		return nil, err
 	}
 	var list []scramCredential
 	var errs []error
 	for _, r := range resp.Results {
 		if r.ErrorCode != kerr.ResourceNotFound.Code {
-			errs = append(errs, refused(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
+			errs = append(errs, brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
 		}
 		for _, c := range r.CredentialInfos {
 			list = append(list, scramCredential{r.User, kadm.ScramMechanism(c.Mechanism).String(), c.Iterations})
@@ -95,11 +95,11 @@ func (a *admin) setScram(ctx context.Context, user string, set []scramUpsertion,
 func (a *admin) alterScram(ctx context.Context, user string, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
 	resp, err := request[*kmsg.AlterUserSCRAMCredentialsResponse](ctx, a, req)
 	if err != nil {
-		return failed(err, "cannot change user %s", user)
+		return wrapFailure(err, "cannot change user %s", user)
 	}
 	var errs []error
 	for _, r := range resp.Results {
-		errs = append(errs, refused(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
+		errs = append(errs, brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
 	}
 	return errors.Join(errs...)
 }

@@ -12,8 +12,8 @@ func comparePartitions(topicA string, a int32, topicB string, b int32) int {
 	return cmp.Or(cmp.Compare(topicA, topicB), cmp.Compare(a, b))
 }
 
-// bools returns how many of its arguments are true.
-func bools(list ...bool) (n int) {
+// countTrue returns how many of its arguments are true.
+func countTrue(list ...bool) (n int) {
 	for _, b := range list {
 		if b {
 			n++

@@ -70,7 +70,7 @@ func (a *admin) createToken(ctx context.Context, owner, renewers []kadm.Principa
 		wanted.Owner = &owner[0]
 	}
 	t, err := a.CreateDelegationToken(ctx, wanted)
-	return newDelegationToken(t), failed(err, "cannot create a token")
+	return newDelegationToken(t), wrapFailure(err, "cannot create a token")
 }
 
 // describeTokens returns the tokens that the caller may see. If owners are given, it returns only their tokens.
@@ -81,18 +81,18 @@ func (a *admin) describeTokens(ctx context.Context, owners []kadm.Principal) ([]
 		list = append(list, newDelegationToken(t))
 	}
 	slices.SortFunc(list, func(x, y delegationToken) int { return strings.Compare(x.ID, y.ID) })
-	return list, failed(err, "cannot list tokens")
+	return list, wrapFailure(err, "cannot list tokens")
 }
 
 func (a *admin) renewToken(ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error) {
 	at, err := a.RenewDelegationToken(ctx, hmac, milliseconds(periodMs))
-	return at.UnixMilli(), failed(err, "cannot renew the token")
+	return at.UnixMilli(), wrapFailure(err, "cannot renew the token")
 }
 
 // expireToken sets when a token expires. A negative period expires it immediately.
 func (a *admin) expireToken(ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error) {
 	at, err := a.ExpireDelegationToken(ctx, hmac, milliseconds(periodMs))
-	return at.UnixMilli(), failed(err, "cannot expire the token")
+	return at.UnixMilli(), wrapFailure(err, "cannot expire the token")
 }
 
 func tokenCreateCommand() *command {
@@ -127,12 +127,12 @@ certificate, and not by another token.`,
 			if lifetime > 0 {
 				lifetimeMs = lifetime.Milliseconds()
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				t, err := a.createToken(ctx, owners, who, lifetimeMs)
 				if err != nil {
 					return err
 				}
-				return e.done(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC, "expires: "+timestamp(t.Expires)+", at the latest "+timestamp(t.Max))
+				return e.done(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC, "expires: "+formatTimestamp(t.Expires)+", at the latest "+formatTimestamp(t.Max))
 			})
 		},
 	}
@@ -152,7 +152,7 @@ func tokenListCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				list, err := a.describeTokens(ctx, who)
 				if err != nil {
 					return err
@@ -169,7 +169,7 @@ func tokenListCommand() *command {
 					}
 					t := newTable(headings...)
 					for _, d := range list {
-						row := []string{d.ID, d.Owner, d.Requester, textOrDash(strings.Join(d.Renewers, ",")), timestamp(d.Expires), timestamp(d.Max)}
+						row := []string{d.ID, d.Owner, d.Requester, textOrDash(strings.Join(d.Renewers, ",")), formatTimestamp(d.Expires), formatTimestamp(d.Max)}
 						if secrets {
 							row = append(row, d.HMAC)
 						}
@@ -186,7 +186,7 @@ func tokenListCommand() *command {
 // gave or, with --hmac-stdin, reads the HMAC from standard input.
 type tokenHMAC struct{ stdin bool }
 
-func (h *tokenHMAC) flags(f *flagSet) {
+func (h *tokenHMAC) addFlags(f *flagSet) {
 	f.bool(&h.stdin, "hmac-stdin", 0, "identify the token by its HMAC, which is read from standard input")
 }
 
@@ -196,7 +196,7 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 	}
 	text := ""
 	if h.stdin {
-		text = strings.TrimSpace(e.answer())
+		text = strings.TrimSpace(e.readAnswer())
 	} else {
 		list, err := a.describeTokens(ctx, nil)
 		if err != nil {
@@ -218,14 +218,14 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 func tokenRenewCommand() *command {
 	t := tokenTime{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).renewToken}
 	return &command{
-		name: "renew", args: "[TOKEN]", maxArgs: 1, summary: "Renew a delegation token", flags: t.flags, run: t.run,
+		name: "renew", args: "[TOKEN]", maxArgs: 1, summary: "Renew a delegation token", flags: t.addFlags, run: t.run,
 	}
 }
 
 func tokenExpireCommand() *command {
 	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).expireToken}
 	return &command{
-		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or after a given duration", flags: t.flags, run: t.run,
+		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or after a given duration", flags: t.addFlags, run: t.run,
 	}
 }
 
@@ -239,13 +239,13 @@ type tokenTime struct {
 	period time.Duration
 }
 
-func (t *tokenTime) flags(f *flagSet) {
-	t.hmac.flags(f)
+func (t *tokenTime) addFlags(f *flagSet) {
+	t.hmac.addFlags(f)
 	f.duration(&t.period, t.flag, 0, "DURATION", t.usage)
 }
 
 func (t *tokenTime) run(e *env, args []string) error {
-	return e.asking(func(ctx context.Context, a *admin) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		hmac, err := t.hmac.find(ctx, e, a, args)
 		if err != nil {
 			return err
@@ -258,7 +258,7 @@ func (t *tokenTime) run(e *env, args []string) error {
 		if err != nil {
 			return err
 		}
-		line := "the token expires at " + timestamp(at)
+		line := "the token expires at " + formatTimestamp(at)
 		if periodMs < 0 && t.otherwise != "" {
 			line = t.otherwise
 		}

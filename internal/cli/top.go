@@ -72,7 +72,7 @@ func (e *env) top(interval time.Duration, times int) error {
 	for n := 1; ; n++ {
 		began := time.Now()
 		var now *topSample
-		err := e.asking(func(ctx context.Context, a *admin) (err error) {
+		err := e.withAdmin(func(ctx context.Context, a *admin) (err error) {
 			now, err = a.topSample(ctx, before)
 			return err
 		})
@@ -102,7 +102,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	status := statusOf(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
 	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
-		return nil, failed(err, "cannot list offsets")
+		return nil, wrapFailure(err, "cannot list offsets")
 	}
 	starts, _ := a.ListStartOffsets(ctx) // an error is ignored: it only makes the record counts less accurate
 	now.addTopics(starts, before)
@@ -219,19 +219,19 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	if len(s.Problems) > 0 {
 		verdict = count(len(s.Problems), "problem")
 	}
-	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), printable(s.ClusterID), verdict, count(s.Brokers, "broker"), count(s.Partitions, "partition"))
+	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), escapeControls(s.ClusterID), verdict, count(s.Brokers, "broker"), count(s.Partitions, "partition"))
 	shown := s.Problems[:min(len(s.Problems), 5)]
 	for _, p := range shown {
-		fmt.Fprintln(w, "  "+printable(p))
+		fmt.Fprintln(w, "  "+escapeControls(p))
 	}
 	rows := max(3, (lines-len(shown)-5)/2)
 	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")
 	for _, t := range s.Topics[:min(len(s.Topics), rows)] {
-		topics.row(t.Topic, number(t.Records), rateText(t.Rate))
+		topics.row(t.Topic, formatNumber(t.Records), rateText(t.Rate))
 	}
 	groups := newTable("GROUP", "STATE", ">LAG", ">CHANGE/S")
 	for _, g := range s.Groups[:min(len(s.Groups), rows)] {
-		groups.row(g.Group, g.State, number(g.Lag), rateText(g.Rate))
+		groups.row(g.Group, g.State, formatNumber(g.Lag), rateText(g.Rate))
 	}
 	fmt.Fprintln(w)
 	if err := topics.writeTo(w); err != nil || len(s.Groups) == 0 {

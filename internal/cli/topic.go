@@ -35,7 +35,7 @@ func topicListCommand() *command {
 				ReplicationFactor int    `json:"replicationFactor"`
 				Internal          bool   `json:"internal"`
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				m, err := a.topics(ctx)
 				if err != nil {
 					return err
@@ -48,7 +48,7 @@ func topicListCommand() *command {
 					}
 					r := row{d.Topic, topicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal}
 					rows = append(rows, r)
-					t.row(r.Name, number(r.Partitions), number(r.ReplicationFactor))
+					t.row(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -83,17 +83,17 @@ func topicCreateCommand() *command {
 			if err != nil {
 				return err
 			}
-			assignment, err := assignments(o.assignment)
+			assignment, err := parseAssignments(o.assignment)
 			if err != nil {
 				return err
 			}
 			if assignment != nil && (o.partitions >= 0 || o.replicas >= 0) {
 				return badUsage("--assignment cannot be combined with --partitions or --replicas")
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				created, err := a.createTopics(ctx, names, o.partitions, o.replicas, assignment, configs, o.validateOnly)
 				if err != nil {
-					return failed(err, "cannot create %s", strings.Join(names, ", "))
+					return wrapFailure(err, "cannot create %s", strings.Join(names, ", "))
 				}
 				type result struct {
 					Name              string `json:"name"`
@@ -109,7 +109,7 @@ func topicCreateCommand() *command {
 						lines = append(lines, "topic "+t.Topic+" exists already")
 						continue
 					}
-					if err := refused(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
+					if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
 						errs = append(errs, err)
 						continue
 					}
@@ -168,14 +168,14 @@ func (a *admin) addPartitions(ctx context.Context, names []string, partitions in
 	}
 	resp, err := request[*kmsg.CreatePartitionsResponse](ctx, a, req)
 	if err != nil {
-		return nil, failed(err, "cannot add partitions")
+		return nil, wrapFailure(err, "cannot add partitions")
 	}
 	return resp.Topics, nil
 }
 
-// assignments parses a replica assignment such as 0:1,1:2. Commas separate the partitions, and colons separate the brokers
+// parseAssignments parses a replica assignment such as 0:1,1:2. Commas separate the partitions, and colons separate the brokers
 // of a partition.
-func assignments(s string) ([][]int32, error) {
+func parseAssignments(s string) ([][]int32, error) {
 	var all [][]int32
 	for _, partition := range splitList(s) {
 		var replicas []int32
@@ -209,7 +209,7 @@ func topicAlterCommand() *command {
 			f.bool(&o.validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, names []string) error {
-			assignment, err := assignments(o.assignment)
+			assignment, err := parseAssignments(o.assignment)
 			if err != nil {
 				return err
 			}
@@ -224,7 +224,7 @@ func topicAlterCommand() *command {
 			if o.partitions == 0 && len(changes) == 0 {
 				return badUsage("nothing to change: it needs --partitions, --config or --delete-config")
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				var errs []error
 				var done []string
 				if o.partitions != 0 {
@@ -233,7 +233,7 @@ func topicAlterCommand() *command {
 						return err
 					}
 					for _, t := range grown {
-						if err := refused(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
+						if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
 							errs = append(errs, err)
 							continue
 						}
@@ -268,7 +268,7 @@ func topicDeleteCommand() *command {
 			f.bool(&ifExists, "if-exists", 0, "no error if a topic does not exist")
 		},
 		run: func(e *env, names []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				req := kmsg.NewPtrDeleteTopicsRequest()
 				req.TimeoutMillis = a.timeoutMs
 				req.TopicNames = names
@@ -279,7 +279,7 @@ func topicDeleteCommand() *command {
 				}
 				resp, err := request[*kmsg.DeleteTopicsResponse](ctx, a, req)
 				if err != nil {
-					return failed(err, "cannot delete %s", strings.Join(names, ", "))
+					return wrapFailure(err, "cannot delete %s", strings.Join(names, ", "))
 				}
 				deleted, errs := []string{}, []error{}
 				var lines []string
@@ -292,7 +292,7 @@ func topicDeleteCommand() *command {
 						lines = append(lines, "there is no topic "+name)
 						continue
 					}
-					if err := refused(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
+					if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
 						errs = append(errs, err)
 						continue
 					}
@@ -325,8 +325,8 @@ func topicID(id [16]byte) string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// sections writes several parts with an empty line between them.
-func sections(parts ...func(io.Writer) error) func(io.Writer) error {
+// printSections writes several parts with an empty line between them.
+func printSections(parts ...func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		for i, part := range parts {
 			if i > 0 {

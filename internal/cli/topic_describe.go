@@ -41,7 +41,7 @@ func topicDescribeCommand() *command {
 			f.bool(&unavailable, "unavailable", 0, "only partitions without a leader")
 		},
 		run: func(e *env, names []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				all, err := a.describeTopics(ctx, names)
 				if err != nil {
 					return err
@@ -55,7 +55,7 @@ func topicDescribeCommand() *command {
 				for i := range all {
 					parts[i] = all[i].writeTo
 				}
-				return e.show(all, sections(parts...))
+				return e.show(all, printSections(parts...))
 			})
 		},
 	}
@@ -152,7 +152,7 @@ func onlyPartitions(all []topicDescription, keep func(*partitionDescription) boo
 }
 
 func (t *topicDescription) writeTo(w io.Writer) error {
-	line := fmt.Sprintf("topic %s", printable(t.Name))
+	line := fmt.Sprintf("topic %s", escapeControls(t.Name))
 	if t.ID != "" {
 		line += "  id " + t.ID
 	}
@@ -167,15 +167,15 @@ func (t *topicDescription) writeTo(w io.Writer) error {
 		return err
 	}
 	for _, key := range sortedKeys(t.Configs) {
-		fmt.Fprintf(w, "  %s=%s\n", key, readable(key, printable(t.Configs[key])))
+		fmt.Fprintf(w, "  %s=%s\n", key, withReadableUnit(key, escapeControls(t.Configs[key])))
 	}
 	rows := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "IN SYNC", "OFFLINE", ">SIZE")
 	for _, p := range t.Partitions {
-		leader := number(p.Leader)
+		leader := formatNumber(p.Leader)
 		if p.Leader < 0 {
 			leader = "none"
 		}
-		rows.row(number(p.Partition), leader, orDash(int64(p.LeaderEpoch)), numbers(p.Replicas), numbers(p.ISR), numbers(p.Offline), size(p.SizeBytes))
+		rows.row(formatNumber(p.Partition), leader, orDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas), formatNumbers(p.ISR), formatNumbers(p.Offline), size(p.SizeBytes))
 	}
 	return rows.writeTo(w)
 }

@@ -18,7 +18,7 @@ func topicOffsetsCommand() *command {
 		complete: []string{"topic"},
 		flags: func(f *flagSet) {
 			f.string(&at, "at", 0, "TIME", "show the offset at earliest, latest, max-timestamp, or a time (2026-01-31T12:00:00Z, milliseconds, -1h)")
-			f.completes("earliest|latest|max-timestamp")
+			f.setCompletion("earliest|latest|max-timestamp")
 			f.string(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
 		},
 		run: func(e *env, names []string) error {
@@ -27,7 +27,7 @@ func topicOffsetsCommand() *command {
 				return err
 			}
 			wanted := func(p int32) bool { return len(only) == 0 || slices.Contains(only, p) }
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				m, err := a.topics(ctx, names...)
 				if err != nil {
 					return err
@@ -49,11 +49,11 @@ func topicOffsetsCommand() *command {
 func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted func(int32) bool) error {
 	start, err := a.ListStartOffsets(ctx, names...)
 	if err != nil {
-		return failed(err, "cannot list offsets")
+		return wrapFailure(err, "cannot list offsets")
 	}
 	end, err := a.ListEndOffsets(ctx, names...)
 	if err != nil {
-		return failed(err, "cannot list offsets")
+		return wrapFailure(err, "cannot list offsets")
 	}
 	type row struct {
 		Topic     string `json:"topic"`
@@ -69,11 +69,11 @@ func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted
 			continue
 		}
 		if err := errors.Join(first.Err, last.Err); err != nil {
-			errs = append(errs, failed(err, "cannot list offsets of %s-%d", first.Topic, first.Partition))
+			errs = append(errs, wrapFailure(err, "cannot list offsets of %s-%d", first.Topic, first.Partition))
 			continue
 		}
 		rows = append(rows, row{first.Topic, first.Partition, first.Offset, last.Offset})
-		t.row(first.Topic, number(first.Partition), number(first.Offset), number(last.Offset), number(last.Offset-first.Offset))
+		t.row(first.Topic, formatNumber(first.Partition), formatNumber(first.Offset), formatNumber(last.Offset), formatNumber(last.Offset-first.Offset))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
 }
@@ -97,11 +97,11 @@ func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string
 			continue
 		}
 		if o.Err != nil {
-			errs = append(errs, failed(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
+			errs = append(errs, wrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
 			continue
 		}
 		rows = append(rows, row{o.Topic, o.Partition, o.Offset, o.Timestamp, o.LeaderEpoch})
-		t.row(o.Topic, number(o.Partition), orDash(o.Offset), timestamp(o.Timestamp))
+		t.row(o.Topic, formatNumber(o.Partition), orDash(o.Offset), formatTimestamp(o.Timestamp))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
 }
@@ -118,13 +118,13 @@ func (a *admin) offsetsAt(ctx context.Context, at string, names []string) (kadm.
 	case "max-timestamp":
 		listed, err = a.ListMaxTimestampOffsets(ctx, names...)
 	default:
-		when, bad := moment(at, time.Now())
+		when, bad := parseMoment(at, time.Now())
 		if bad != nil {
 			return nil, badUsage("%v", bad)
 		}
 		listed, err = a.ListOffsetsAfterMilli(ctx, when.UnixMilli(), names...)
 	}
-	return listed, failed(err, "cannot list offsets")
+	return listed, wrapFailure(err, "cannot list offsets")
 }
 
 // The List*Offsets methods of kadm fail the whole listing if one partition has no leader. The methods below override them:
@@ -199,14 +199,14 @@ func topicDeleteRecordsCommand() *command {
 			f.notEmpty()
 		},
 		run: func(e *env, names []string) error {
-			if n := bools(o.offset >= 0, o.time != "", o.all); n != 1 {
+			if n := countTrue(o.offset >= 0, o.time != "", o.all); n != 1 {
 				return badUsage("this command needs one of --before-offset, --before-time and --all")
 			}
 			only, err := partitionList(o.partitions)
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				return e.deleteRecords(ctx, a, names[0], only, o.offset, o.time)
 			})
 		},
@@ -242,7 +242,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 		// include newer records. So read the log end offset first, and use the lower of the two offsets.
 		end, err := a.ListEndOffsets(ctx, topic)
 		if err != nil {
-			return failed(err, "cannot list offsets")
+			return wrapFailure(err, "cannot list offsets")
 		}
 		listed, err := a.offsetsAt(ctx, at, []string{topic})
 		if err != nil {
@@ -252,14 +252,14 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 			last, err1 := listedOffset(end, topic, p)
 			offset, err2 := listedOffset(listed, topic, p)
 			if err := cmp.Or(err1, err2); err != nil {
-				return failed(err, "cannot list offsets of %s-%d", topic, p)
+				return wrapFailure(err, "cannot list offsets of %s-%d", topic, p)
 			}
 			before.AddOffset(topic, p, min(offset, last), -1)
 		}
 	}
 	resp, err := a.DeleteRecords(ctx, before)
 	if err != nil {
-		return failed(err, "cannot delete records of topic %s", topic)
+		return wrapFailure(err, "cannot delete records of topic %s", topic)
 	}
 	type row struct {
 		Topic     string `json:"topic"`
@@ -270,11 +270,11 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 	t := newTable("TOPIC", ">PARTITION", ">NEW START")
 	for _, r := range resp.Sorted() {
 		if r.Err != nil {
-			errs = append(errs, failed(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
+			errs = append(errs, wrapFailure(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
 			continue
 		}
 		rows = append(rows, row{r.Topic, r.Partition, r.LowWatermark})
-		t.row(r.Topic, number(r.Partition), number(r.LowWatermark))
+		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.LowWatermark))
 	}
 	if len(rows) > 0 {
 		errs = append(errs, e.show(rows, t.writeTo))

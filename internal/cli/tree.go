@@ -43,7 +43,7 @@ func UsageError(format string, args ...any) error { return badUsage(format, args
 // Run runs one command line, without the program's name, and returns the exit code. The first argument may be the name of a
 // Kafka tool. The commands in added join the tree; they must be new for each call. Run is safe for concurrent use.
 func Run(args []string, s Streams, added ...*cobra.Command) int {
-	if len(args) > 0 && ToolName(args[0]) != "" && named(added, args) == nil {
+	if len(args) > 0 && ToolName(args[0]) != "" && findCommand(added, args) == nil {
 		e := newEnv(s)
 		stop := e.cancelOnSignal()
 		defer stop()
@@ -80,8 +80,8 @@ func execute(tree *cobra.Command, args []string) (*cobra.Command, error) {
 	return tree.ExecuteC()
 }
 
-// named returns the command that args begins with, or nil.
-func named(commands []*cobra.Command, args []string) *cobra.Command {
+// findCommand returns the command that args begins with, or nil.
+func findCommand(commands []*cobra.Command, args []string) *cobra.Command {
 	for _, cmd := range commands {
 		if len(args) > 0 && (cmd.Name() == args[0] || cmd.HasAlias(args[0])) {
 			return cmd
@@ -116,11 +116,11 @@ Kafka's commands, through a link or as the first argument, the program is that c
 	tree.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd) })
 	help := helpCommand()
 	tree.SetHelpCommand(help)
-	if cmd := named(added, args); cmd != nil {
+	if cmd := findCommand(added, args); cmd != nil {
 		tree.AddCommand(cmd)
 	} else {
 		tree.AddCommand(added...)
-		tree.AddCommand(buildNeeded(root().sub, s, args)...)
+		tree.AddCommand(buildNeeded(rootCommand().sub, s, args)...)
 		tree.AddCommand(completionCommand(), help)
 	}
 	applyConventions(tree)

@@ -23,7 +23,7 @@ func userListCommand() *command {
 	return &command{
 		name: "list", args: "[USER]...", maxArgs: -1, summary: "List users and their mechanisms",
 		run: func(e *env, args []string) error {
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				list, err := a.scramUsers(ctx, args...)
 				if err != nil {
 					return err
@@ -39,7 +39,7 @@ func userListCommand() *command {
 				return e.show(list, func(w io.Writer) error {
 					t := newTable("USER", "MECHANISM", ">ITERATIONS")
 					for _, c := range list {
-						t.row(c.User, c.Mechanism, number(c.Iterations))
+						t.row(c.User, c.Mechanism, formatNumber(c.Iterations))
 					}
 					return t.writeTo(w)
 				})
@@ -59,11 +59,11 @@ type scramFlags struct {
 	password   passwordSource
 }
 
-func (s *scramFlags) flags(f *flagSet, otherwise string) {
+func (s *scramFlags) addFlags(f *flagSet, otherwise string) {
 	f.strings(&s.mechanisms, "mechanism", 'm', "MECHANISM", "SCRAM-SHA-256 or SCRAM-SHA-512; may be repeated (default: "+otherwise+")")
-	f.completes("SCRAM-SHA-256|SCRAM-SHA-512")
+	f.setCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
 	f.int32(&s.iterations, "iterations", 0, "N", "hash iterations, 4096 to 16384 (default: 8192)")
-	s.password.flags(f)
+	s.password.addFlags(f)
 }
 
 const userIterations = 8192
@@ -104,7 +104,7 @@ func userCreateCommand() *command {
 	return &command{
 		name: "create", args: "USER", minArgs: 1, maxArgs: 1, summary: "Create a user with a password",
 		detail: passwordDetail,
-		flags:  func(f *flagSet) { s.flags(f, "SCRAM-SHA-512") },
+		flags:  func(f *flagSet) { s.addFlags(f, "SCRAM-SHA-512") },
 		run: func(e *env, args []string) error {
 			if len(s.mechanisms) == 0 {
 				s.mechanisms = []string{kadm.ScramSha512.String()}
@@ -116,7 +116,7 @@ func userCreateCommand() *command {
 			if _, err := s.upsertions(mechanisms, ""); err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				have, err := a.scramUsers(ctx, args[0])
 				if err != nil {
 					return err
@@ -137,13 +137,13 @@ func userPasswordCommand() *command {
 	return &command{
 		name: "password", args: "USER", minArgs: 1, maxArgs: 1, summary: "Change a user's password",
 		detail: passwordDetail + "\nExisting connections stay open; new connections need the new password.",
-		flags:  func(f *flagSet) { s.flags(f, "all of the user's mechanisms") },
+		flags:  func(f *flagSet) { s.addFlags(f, "all of the user's mechanisms") },
 		run: func(e *env, args []string) error {
 			mechanisms, err := parseMechanisms(s.mechanisms)
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				have, err := a.scramUsers(ctx, args[0])
 				if err != nil {
 					return err
@@ -176,7 +176,7 @@ It prints an option to add to the PlainLoginModule in the broker's configuration
 option with Apache Kafka, which would treat the hash itself as the password.`,
 		flags: func(f *flagSet) {
 			f.int32(&iterations, "iterations", 0, "N", fmt.Sprintf("hash iterations, 10000 to 1000000 (default: %d)", plainIterations))
-			source.flags(f)
+			source.addFlags(f)
 		},
 		run: func(e *env, args []string) error {
 			if strings.ContainsAny(args[0], " \t\"'=;") {
@@ -223,7 +223,7 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 		return err
 	}
 	e.warnOfEavesdroppers()
-	err = e.asking(func(ctx context.Context, a *admin) error { return a.setScram(ctx, user, set, nil) })
+	err = e.withAdmin(func(ctx context.Context, a *admin) error { return a.setScram(ctx, user, set, nil) })
 	if err != nil {
 		return err
 	}
@@ -267,14 +267,14 @@ func userDeleteCommand() *command {
 		detail: "\nThe user's ACLs and quotas stay: `barnabas acl delete --principal User:NAME` deletes the ACLs.",
 		flags: func(f *flagSet) {
 			f.strings(&names, "mechanism", 'm', "MECHANISM", "only for this mechanism; may be repeated")
-			f.completes("SCRAM-SHA-256|SCRAM-SHA-512")
+			f.setCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
 		},
 		run: func(e *env, args []string) error {
 			mechanisms, err := parseMechanisms(names)
 			if err != nil {
 				return err
 			}
-			return e.asking(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				have, err := a.scramUsers(ctx, args[0])
 				if err != nil {
 					return err

@@ -26,10 +26,10 @@ const (
 	extensionsPrefix = "extension_"
 )
 
-// bearer returns the OAUTHBEARER mechanism. As in Java, the token has one of three sources: a file (an endpoint URL that
+// bearerMechanism returns the OAUTHBEARER mechanism. As in Java, the token has one of three sources: a file (an endpoint URL that
 // begins with file:); an issuer's token endpoint, using the login module's clientId and clientSecret; or the login module
 // itself, for brokers that accept unsigned tokens.
-func (r *reader) bearer() (sasl.Mechanism, error) {
+func (r *reader) bearerMechanism() (sasl.Mechanism, error) {
 	l, err := r.login(bearerModule)
 	if err != nil {
 		return nil, err

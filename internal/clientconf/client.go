@@ -86,16 +86,16 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 			return nil, fmt.Errorf("request.timeout.ms=%s is not a number of milliseconds", text)
 		}
 	}
-	if err := r.protocol(c); err != nil {
+	if err := r.securityProtocol(c); err != nil {
 		return nil, err
 	}
 	if c.Protocol.TLS() {
-		if err := r.tls(c); err != nil {
+		if err := r.tlsConfig(c); err != nil {
 			return nil, err
 		}
 	}
 	if c.Protocol.SASL() {
-		m, err := r.mechanism(c)
+		m, err := r.saslMechanism(c)
 		if err != nil {
 			return nil, err
 		}
@@ -104,8 +104,8 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 	return c, nil
 }
 
-func (r *reader) protocol(c *Client) error {
-	name := r.or("security.protocol", "PLAINTEXT")
+func (r *reader) securityProtocol(c *Client) error {
+	name := r.valueOr("security.protocol", "PLAINTEXT")
 	for _, p := range []config.SecurityProtocol{config.Plaintext, config.SSL, config.SaslPlaintext, config.SaslSSL} {
 		if strings.EqualFold(p.String(), name) {
 			c.Protocol = p
@@ -118,14 +118,14 @@ func (r *reader) protocol(c *Client) error {
 	return fmt.Errorf("security.protocol=%s is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", name)
 }
 
-func (r *reader) or(key, otherwise string) string {
+func (r *reader) valueOr(key, otherwise string) string {
 	if v := r.values[key]; v != "" {
 		return v
 	}
 	return otherwise
 }
 
-func (r *reader) tls(c *Client) (err error) {
+func (r *reader) tlsConfig(c *Client) (err error) {
 	verify := true
 	if v, ok := r.values["ssl.endpoint.identification.algorithm"]; ok {
 		switch strings.ToLower(v) {

@@ -33,8 +33,8 @@ func (l login) text(name string) string {
 
 func (l login) is(name string) bool { return strings.EqualFold(l.text(name), "true") }
 
-func (r *reader) mechanism(c *Client) (sasl.Mechanism, error) {
-	name := r.or("sasl.mechanism", auth.MechanismGSSAPI) // Kafka's default
+func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
+	name := r.valueOr("sasl.mechanism", auth.MechanismGSSAPI) // Kafka's default
 	switch name {
 	case auth.MechanismPlain:
 		l, err := r.login(plainModule)
@@ -61,9 +61,9 @@ func (r *reader) mechanism(c *Client) (sasl.Mechanism, error) {
 		}
 		return scramclient.New(name, scramclient.Login{User: user, Password: password, Token: l.is("tokenauth")}), nil
 	case auth.MechanismGSSAPI:
-		return r.kerberos()
+		return r.kerberosMechanism()
 	case auth.MechanismOAuthBearer:
-		return r.bearer()
+		return r.bearerMechanism()
 	}
 	return nil, fmt.Errorf("sasl.mechanism=%s is none of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, OAUTHBEARER", name)
 }
@@ -78,12 +78,12 @@ func (r *reader) login(module string) (login, error) {
 			return login{}, fmt.Errorf("sasl.jaas.config: %w", err)
 		}
 		entries = append(entries, e)
-	} else if path := r.jvm("java.security.auth.login.config"); path != "" {
+	} else if path := r.jvmProperties("java.security.auth.login.config"); path != "" {
 		data, err := os.ReadFile(path)
 		if err != nil {
 			return login{}, err
 		}
-		file, err := config.ParseJAASFile(data, func(name string) (string, bool) { v := r.jvm(name); return v, v != "" })
+		file, err := config.ParseJAASFile(data, func(name string) (string, bool) { v := r.jvmProperties(name); return v, v != "" })
 		if err != nil {
 			return login{}, fmt.Errorf("%s: %w", path, err)
 		}
@@ -100,7 +100,9 @@ func (r *reader) login(module string) (login, error) {
 	return login{}, fmt.Errorf("sasl.jaas.config names %s, and sasl.mechanism needs %s", entries[0].Module, module)
 }
 
-func (r *reader) jvm(name string) string { return config.ParseJVMOptions(r.getenv("KAFKA_OPTS"))[name] }
+func (r *reader) jvmProperties(name string) string {
+	return config.ParseJVMOptions(r.getenv("KAFKA_OPTS"))[name]
+}
 
 func (l login) credentials() (user, password string, err error) {
 	user, okUser := l.Option("username")
@@ -111,8 +113,8 @@ func (l login) credentials() (user, password string, err error) {
 	return user, password, nil
 }
 
-// kerberos returns the GSSAPI mechanism.
-func (r *reader) kerberos() (sasl.Mechanism, error) {
+// kerberosMechanism returns the GSSAPI mechanism.
+func (r *reader) kerberosMechanism() (sasl.Mechanism, error) {
 	l, err := r.login(kerberosModule)
 	if err != nil {
 		return nil, err
@@ -121,7 +123,7 @@ func (r *reader) kerberos() (sasl.Mechanism, error) {
 	if service == "" {
 		return nil, errors.New("sasl.kerberos.service.name is not set; it is the first part of the broker's principal, most often kafka")
 	}
-	conf := cmp.Or(r.jvm("java.security.krb5.conf"), r.getenv("KRB5_CONFIG"), "/etc/krb5.conf")
+	conf := cmp.Or(r.jvmProperties("java.security.krb5.conf"), r.getenv("KRB5_CONFIG"), "/etc/krb5.conf")
 	o := kerberos.ClientOptions{Krb5Conf: conf, ServiceName: service, TicketCache: cmp.Or(l.text("ticketCache"), r.getenv("KRB5CCNAME"))}
 	switch {
 	case l.is("useKeyTab"):

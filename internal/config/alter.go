@@ -119,8 +119,8 @@ func (s *Schema) Validate(r metadata.ConfigResource, values, old map[string]stri
 	return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown resource type %s", r.Type)
 }
 
-// invalid formats a validation error as Apache Kafka's ConfigException does.
-func invalid(name, value string, err error) string {
+// invalidValueError formats a validation error as Apache Kafka's ConfigException does.
+func invalidValueError(name, value string, err error) string {
 	var ve *valueError
 	if errors.As(err, &ve) {
 		value = ve.shown
@@ -138,16 +138,16 @@ func (c *Config) ValidateTopic(values map[string]string) error {
 	for _, name := range sortedKeys(values) {
 		k := Lookup(ScopeTopic, name)
 		if err := k.Check(values[name]); err != nil {
-			return protocol.Errorf(protocol.ErrInvalidConfig, "%s", invalid(name, values[name], err))
+			return protocol.Errorf(protocol.ErrInvalidConfig, "%s", invalidValueError(name, values[name], err))
 		}
 	}
 	t := topicView{c, values}
-	low, high := t.long("min.compaction.lag.ms"), t.long("max.compaction.lag.ms")
+	low, high := t.int64Value("min.compaction.lag.ms"), t.int64Value("max.compaction.lag.ms")
 	if low > high {
 		return protocol.Errorf(protocol.ErrInvalidConfig,
 			"conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", low, high)
 	}
-	if t.boolean("remote.storage.enable") {
+	if t.boolValue("remote.storage.enable") {
 		return protocol.Errorf(protocol.ErrInvalidConfig,
 			"Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
 	}
@@ -168,8 +168,8 @@ func (c *Config) ValidateBroker(values map[string]string, perBroker bool) error 
 	}
 	for _, name := range names {
 		if k := LookupBroker(name); k != nil {
-			if reason := k.refuses(trim(values[name])); reason != "" {
-				return bad("%s", invalid(name, values[name], errors.New(reason)))
+			if reason := k.unsupportedReason(javaTrim(values[name])); reason != "" {
+				return bad("%s", invalidValueError(name, values[name], errors.New(reason)))
 			}
 		}
 	}
@@ -199,7 +199,7 @@ func (s *Schema) validateSecurity(c *Config, id int32, values map[string]string)
 func trimmed(values map[string]string) map[string]string {
 	m := make(map[string]string, len(values))
 	for k, v := range values {
-		m[k] = trim(v)
+		m[k] = javaTrim(v)
 	}
 	return m
 }
@@ -207,7 +207,7 @@ func trimmed(values map[string]string) map[string]string {
 // checkConnectionOverride checks the form of one entry of max.connections.per.ip.overrides.
 func checkConnectionOverride(entry string) error {
 	host, count, ok := cutLast(entry, ':')
-	if n, err := strconv.ParseInt(trim(count), 10, 32); !ok || trim(host) == "" || err != nil || n < 0 {
+	if n, err := strconv.ParseInt(javaTrim(count), 10, 32); !ok || javaTrim(host) == "" || err != nil || n < 0 {
 		return fmt.Errorf("%s is not of the form hostOrAddress:count", entry)
 	}
 	return nil
@@ -224,34 +224,34 @@ func (c *Config) ValidateGroup(values map[string]string) error {
 			return bad("Unknown group config name: %s", name)
 		}
 		if err := k.Check(values[name]); err != nil {
-			return bad("%s", invalid(name, values[name], err))
+			return bad("%s", invalidValueError(name, values[name], err))
 		}
 	}
 	for _, name := range sortedKeys(values) {
 		kind, what, _ := strings.Cut(name, ".")
 		what = strings.TrimPrefix(what, "num.")
 		low, high := "group."+kind+".min."+what, "group."+kind+".max."+what
-		n, _ := strconv.ParseInt(trim(values[name]), 10, 64)
+		n, _ := strconv.ParseInt(javaTrim(values[name]), 10, 64)
 		hasLow, hasHigh := Lookup(ScopeBroker, low) != nil, Lookup(ScopeBroker, high) != nil
-		switch below, above := hasLow && n < c.long(low), hasHigh && n > c.long(high); {
+		switch below, above := hasLow && n < c.int64Value(low), hasHigh && n > c.int64Value(high); {
 		case !below && !above:
 		case hasLow && hasHigh:
-			return bad("%s must be in the range %d to %d inclusive.", name, c.long(low), c.long(high))
+			return bad("%s must be in the range %d to %d inclusive.", name, c.int64Value(low), c.int64Value(high))
 		case below:
-			return bad("%s must be greater than or equal to %d", name, c.long(low))
+			return bad("%s must be greater than or equal to %d", name, c.int64Value(low))
 		default:
-			return bad("%s must be less than or equal to %d", name, c.long(high))
+			return bad("%s must be less than or equal to %d", name, c.int64Value(high))
 		}
 	}
-	if strings.HasPrefix(trim(values["errors.deadletterqueue.topic.name"]), "__") {
+	if strings.HasPrefix(javaTrim(values["errors.deadletterqueue.topic.name"]), "__") {
 		return bad("errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'")
 	}
-	if name, ok := values["streams.assignor.name"]; ok && !slices.Contains(c.list("group.streams.assignors"), trim(name)) {
+	if name, ok := values["streams.assignor.name"]; ok && !slices.Contains(c.list("group.streams.assignors"), javaTrim(name)) {
 		return bad("streams.assignor.name '%s' is not a registered task assignor. Registered assignors are: [%s].",
-			trim(name), strings.Join(c.list("group.streams.assignors"), ", "))
+			javaTrim(name), strings.Join(c.list("group.streams.assignors"), ", "))
 	}
 	const tags = "streams.rack.aware.assignment.tags"
-	if reason := refuseAssignmentTags(tags, splitList(trim(values[tags]))); reason != "" {
+	if reason := refuseAssignmentTags(tags, splitList(javaTrim(values[tags]))); reason != "" {
 		return bad("%s", reason)
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
@@ -282,7 +282,7 @@ func (c *Config) groupLong(own map[string]string, name string) int64 {
 	if !ok {
 		v = c.GroupDefault(name)
 	}
-	n, _ := strconv.ParseInt(trim(v), 10, 64)
+	n, _ := strconv.ParseInt(javaTrim(v), 10, 64)
 	return n
 }
 
@@ -298,7 +298,7 @@ func ValidateClientMetrics(name string, values map[string]string) error {
 		}
 		parsed, err := k.parse(values[key])
 		if err != nil {
-			return protocol.Errorf(protocol.ErrInvalidConfig, "%s", invalid(key, values[key], err))
+			return protocol.Errorf(protocol.ErrInvalidConfig, "%s", invalidValueError(key, values[key], err))
 		}
 		switch key {
 		case "interval.ms":

@@ -19,7 +19,7 @@ func ParseClientMatch(list []string) (map[string]*regexp.Regexp, error) {
 	m := make(map[string]*regexp.Regexp, len(list))
 	for _, e := range list {
 		name, pattern, ok := strings.Cut(e, "=")
-		name, pattern = trim(name), trim(pattern)
+		name, pattern = javaTrim(name), javaTrim(pattern)
 		if !ok || strings.Contains(pattern, "=") {
 			return nil, protocol.Errorf(protocol.ErrInvalidConfig, "Illegal client matching pattern: %s", e)
 		}
@@ -44,16 +44,16 @@ type ClientSubscription struct {
 
 // ParseClientSubscription reads the stored settings of a client metrics resource.
 func ParseClientSubscription(own map[string]string) (ClientSubscription, error) {
-	s := ClientSubscription{Metrics: splitList(trim(own["metrics"]))}
+	s := ClientSubscription{Metrics: splitList(javaTrim(own["metrics"]))}
 	interval := own["interval.ms"]
 	if interval == "" {
 		interval = Lookup(ScopeClientMetrics, "interval.ms").Default
 	}
-	ms, err := strconv.ParseInt(trim(interval), 10, 32)
+	ms, err := strconv.ParseInt(javaTrim(interval), 10, 32)
 	if err != nil {
 		return s, err
 	}
 	s.IntervalMs = int32(ms)
-	s.Match, err = ParseClientMatch(splitList(trim(own["match"])))
+	s.Match, err = ParseClientMatch(splitList(javaTrim(own["match"])))
 	return s, err
 }

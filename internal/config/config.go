@@ -143,7 +143,7 @@ func (c *Config) WithDynamic(perBroker, clusterDefault map[string]string) (*Conf
 					Message: "stored dynamic value is ignored: " + err.Error()})
 				continue
 			}
-			value := trim(values[name])
+			value := javaTrim(values[name])
 			if static, _ := c.staticValue(name); slices.Contains(fixedAtStart, name) && value != static {
 				if n.unopened == nil {
 					n.unopened = map[string]string{}
@@ -160,7 +160,7 @@ func (c *Config) WithDynamic(perBroker, clusterDefault map[string]string) (*Conf
 	}
 	n.perBroker = keep(perBroker, kmsg.ConfigSourceDynamicBrokerConfig)
 	n.clusterDefault = keep(clusterDefault, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
-	n.broker = n.view(c.broker)
+	n.broker = n.buildView(c.broker)
 	n.parseDefaults()
 	return &n, notes
 }
@@ -168,7 +168,7 @@ func (c *Config) WithDynamic(perBroker, clusterDefault map[string]string) (*Conf
 // The typed getters read values that Load or WithDynamic has checked. They panic if a value cannot be parsed, because
 // that is a mistake in this package.
 
-func (c *Config) parsed(name string) any {
+func (c *Config) parsedValue(name string) any {
 	k := Lookup(ScopeBroker, name)
 	if k == nil {
 		panic("config: no such key: " + name)
@@ -184,15 +184,15 @@ func (c *Config) parsed(name string) any {
 	return p
 }
 
-func (c *Config) boolean(name string) bool { b, _ := c.parsed(name).(bool); return b }
+func (c *Config) boolValue(name string) bool { b, _ := c.parsedValue(name).(bool); return b }
 
-func (c *Config) text(name string) string { s, _ := c.parsed(name).(string); return s }
+func (c *Config) text(name string) string { s, _ := c.parsedValue(name).(string); return s }
 
-func (c *Config) list(name string) []string { l, _ := c.parsed(name).([]string); return l }
+func (c *Config) list(name string) []string { l, _ := c.parsedValue(name).([]string); return l }
 
-func (c *Config) long(name string) int64 { n, _ := c.parsed(name).(int64); return n }
+func (c *Config) int64Value(name string) int64 { n, _ := c.parsedValue(name).(int64); return n }
 
-func (c *Config) int32(name string) int32 { return int32(c.long(name)) }
+func (c *Config) int32(name string) int32 { return int32(c.int64Value(name)) }
 
 // durationOf returns n times unit. Values above the maximum of a Duration (292 years) become that maximum.
 func durationOf(n int64, unit time.Duration) time.Duration {
@@ -211,7 +211,7 @@ func durationOf(n int64, unit time.Duration) time.Duration {
 func (c *Config) firstOf(synonyms []synonym) (int64, bool) {
 	for _, s := range synonyms {
 		if _, ok := c.Value(s.name); ok {
-			return s.convert(c.long(s.name)), true
+			return s.convert(c.int64Value(s.name)), true
 		}
 	}
 	return 0, false
@@ -245,8 +245,8 @@ func (c *Config) connectionOverrides() map[string]int {
 	over := make(map[string]int)
 	for _, e := range SplitCSV(c.text("max.connections.per.ip.overrides")) {
 		if host, count, ok := cutLast(e, ':'); ok {
-			n, _ := strconv.Atoi(trim(count))
-			over[trim(host)] = n
+			n, _ := strconv.Atoi(javaTrim(count))
+			over[javaTrim(host)] = n
 		}
 	}
 	return over

@@ -15,15 +15,17 @@ type Entry = kmsg.DescribeConfigsResponseResourceConfig
 // converted to another unit.
 type Synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 
-// wanted reports whether a key was requested. An empty list of names requests all keys.
-func wanted(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
+// isRequested reports whether a key was requested. An empty list of names requests all keys.
+func isRequested(names []string, name string) bool {
+	return len(names) == 0 || slices.Contains(names, name)
+}
 
 // DescribeBroker returns the entries of this broker, sorted by name. They cover all keys that Kafka 3.9 shows, the keys new
 // in 4.x that take effect here, Barnabas's own keys, and all other keys that are set.
 func (c *Config) DescribeBroker(names []string) []Entry {
 	shown := make(map[string]bool)
 	for _, k := range Keys(ScopeBroker) {
-		if k.shown() {
+		if k.isListed() {
 			shown[k.Name] = true
 		}
 	}
@@ -38,15 +40,15 @@ func (c *Config) DescribeBroker(names []string) []Entry {
 	}
 	entries := make([]Entry, 0, len(shown))
 	for _, name := range sortedKeys(shown) {
-		if wanted(names, name) {
+		if isRequested(names, name) {
 			entries = append(entries, c.brokerEntry(name, true))
 		}
 	}
 	return entries
 }
 
-// shown reports whether a key is listed even if it is not set.
-func (k *Key) shown() bool {
+// isListed reports whether a key is listed even if it is not set.
+func (k *Key) isListed() bool {
 	switch {
 	case k.Internal, k.Release == ReleaseOld, k.dynamicOnly(), k.Section == sectionOutside:
 		return false
@@ -80,7 +82,7 @@ func (k *Key) entry() Entry {
 func (c *Config) DescribeBrokerDefault(names []string) []Entry {
 	var entries []Entry
 	for _, name := range sortedKeys(c.clusterDefault) {
-		if wanted(names, name) {
+		if isRequested(names, name) {
 			entries = append(entries, c.brokerEntry(name, false))
 		}
 	}
@@ -112,17 +114,17 @@ func (c *Config) brokerEntry(name string, perBroker bool) Entry {
 	switch {
 	case !perBroker:
 		s.Value = c.clusterDefault[name]
-	case c.hidden(name):
+	case c.isOverridden(name):
 		s.Value, ok = c.defaultOf(name)
 	}
 	if ok {
-		e.Value = ptr(HideURLSecrets(k.canonical(s.Value)))
+		e.Value = ptr(HideURLSecrets(k.canonicalValue(s.Value)))
 	}
 	return e
 }
 
-// hidden reports whether the static value of a key is overridden by a dynamic value of a synonym.
-func (c *Config) hidden(name string) bool {
+// isOverridden reports whether the static value of a key is overridden by a dynamic value of a synonym.
+func (c *Config) isOverridden(name string) bool {
 	for _, other := range brokerSynonyms(name) {
 		if other == name {
 			continue
@@ -199,12 +201,12 @@ func (c *Config) DescribeTopic(own map[string]string, names []string) []Entry {
 	entries := make([]Entry, 0, len(Keys(ScopeTopic)))
 	for _, k := range Keys(ScopeTopic) {
 		_, set := own[k.Name]
-		if (k.Internal && !set) || !wanted(names, k.Name) {
+		if (k.Internal && !set) || !isRequested(names, k.Name) {
 			continue
 		}
 		e := k.entry()
 		if v, ok := c.topicValue(own, k.Name); ok && !e.IsSensitive {
-			e.Value = ptr(k.canonical(v))
+			e.Value = ptr(k.canonicalValue(v))
 		}
 		if set {
 			e.ConfigSynonyms = append(e.ConfigSynonyms, Synonym{Name: k.Name, Value: e.Value, Source: kmsg.ConfigSourceDynamicTopicConfig})
@@ -226,14 +228,14 @@ func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {
 	entries := make([]Entry, 0, len(Keys(ScopeGroup)))
 	for _, k := range Keys(ScopeGroup) {
 		v, set := own[k.Name]
-		if k.Internal && !set || !wanted(names, k.Name) {
+		if k.Internal && !set || !isRequested(names, k.Name) {
 			continue
 		}
 		e := k.entry()
 		if !set {
 			v = c.GroupDefault(k.Name)
 		}
-		e.Value = ptr(k.canonical(v))
+		e.Value = ptr(k.canonicalValue(v))
 		if set {
 			e.ConfigSynonyms = append(e.ConfigSynonyms, Synonym{Name: k.Name, Value: e.Value, Source: kmsg.ConfigSourceGroupConfig})
 		}
@@ -267,7 +269,7 @@ func (c *Config) GroupDefault(name string) string {
 func DescribeClientMetrics(own map[string]string, names []string) []Entry {
 	var entries []Entry
 	for _, k := range Keys(ScopeClientMetrics) {
-		if !wanted(names, k.Name) {
+		if !isRequested(names, k.Name) {
 			continue
 		}
 		e := k.entry()
@@ -281,15 +283,15 @@ func DescribeClientMetrics(own map[string]string, names []string) []Entry {
 	return entries
 }
 
-// canonical formats a value as Kafka does after it has parsed it.
-func (k *Key) canonical(value string) string {
+// canonicalValue formats a value as Kafka does after it has parsed it.
+func (k *Key) canonicalValue(value string) string {
 	if k == nil {
 		return value
 	}
 	switch k.Type {
 	case kmsg.ConfigTypeBoolean, kmsg.ConfigTypeShort, kmsg.ConfigTypeInt, kmsg.ConfigTypeLong, kmsg.ConfigTypeDouble, kmsg.ConfigTypeList:
 	default:
-		return trim(value)
+		return javaTrim(value)
 	}
 	p, err := k.parse(value)
 	if err != nil && p == nil {

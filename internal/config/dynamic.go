@@ -41,7 +41,7 @@ func checkDynamic(name, value string, perBroker bool) error {
 		return errors.New(why + ": " + name)
 	}
 	if err := k.Check(value); err != nil {
-		return errors.New(invalid(k.Name, value, err))
+		return errors.New(invalidValueError(k.Name, value, err))
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (c *Config) validateStep(next *Config) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)
 	}
 	for _, key := range threadKeys {
-		if err := checkThreads(key, c.long(key), next.long(key)); err != nil {
+		if err := checkThreads(key, c.int64Value(key), next.int64Value(key)); err != nil {
 			return err
 		}
 	}
@@ -112,13 +112,13 @@ func (c *Config) validateStep(next *Config) error {
 	if retention, ok := next.firstOf(topicSynonyms("retention.ms")); ok && retention == 0 {
 		return bad("log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
 	}
-	if low, high := next.long("log.cleaner.min.compaction.lag.ms"), next.long("log.cleaner.max.compaction.lag.ms"); low > high {
+	if low, high := next.int64Value("log.cleaner.min.compaction.lag.ms"), next.int64Value("log.cleaner.max.compaction.lag.ms"); low > high {
 		return bad("conflict topic config setting log.cleaner.min.compaction.lag.ms (%d) > log.cleaner.max.compaction.lag.ms (%d)", low, high)
 	}
-	if next.long("max.connections.per.ip") == 0 && next.text("max.connections.per.ip.overrides") == "" {
+	if next.int64Value("max.connections.per.ip") == 0 && next.text("max.connections.per.ip.overrides") == "" {
 		return bad("max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.")
 	}
-	if next.long("log.cleaner.dedupe.buffer.size")/max(next.long("log.cleaner.threads"), 1) <= 1<<20 {
+	if next.int64Value("log.cleaner.dedupe.buffer.size")/max(next.int64Value("log.cleaner.threads"), 1) <= 1<<20 {
 		return bad("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
 	}
 	for _, e := range SplitCSV(next.text("max.connections.per.ip.overrides")) {

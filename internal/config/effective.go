@@ -9,7 +9,7 @@ import (
 // alone in its cluster creates these topics with one replica.
 func (c *Config) NotesAlone() (notes []Note) {
 	for _, key := range []string{"offsets.topic.replication.factor", "transaction.state.log.replication.factor", "share.coordinator.state.topic.replication.factor"} {
-		if n := c.long(key); n > 1 && c.IsSet(key) {
+		if n := c.int64Value(key); n > 1 && c.IsSet(key) {
 			s, _ := c.lookup(key)
 			notes = append(notes, Note{Kind: NoteClamped, Setting: s,
 				Message: fmt.Sprintf("is %d, but this is the only broker: the topic is created with 1 replica. After adding brokers, add replicas by a reassignment", n)})

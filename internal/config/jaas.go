@@ -135,7 +135,7 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 	}
 	p.next()
 	for !p.is(';') {
-		o, err := p.option()
+		o, err := p.parseOption()
 		if err != nil {
 			return JAASEntry{}, err
 		}
@@ -145,7 +145,7 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 	return e, nil
 }
 
-func (p *jaasParser) option() (JAASOption, error) {
+func (p *jaasParser) parseOption() (JAASOption, error) {
 	if p.token.kind != jaasWord && p.token.kind != jaasQuoted {
 		return JAASOption{}, p.fail("expected the name of an option, or ; at the end of the entry")
 	}
@@ -231,14 +231,14 @@ func (l *jaasLexer) next() jaasToken {
 	c := l.text[l.pos]
 	switch {
 	case c == '"' || (c == '\'' && !l.file):
-		t.kind, t.text = jaasQuoted, l.quoted(c)
+		t.kind, t.text = jaasQuoted, l.readQuoted(c)
 		if l.err != nil {
 			return jaasToken{line: t.line}
 		}
 	case c >= '0' && c <= '9', c == '.', c == '-':
-		t.kind, t.text = jaasNumber, l.word()
+		t.kind, t.text = jaasNumber, l.readWord()
 	case l.wordRune() > 0:
-		t.kind, t.text = jaasWord, l.word()
+		t.kind, t.text = jaasWord, l.readWord()
 	default:
 		t.kind, t.text = jaasPunctuation, string(c)
 		l.pos++
@@ -267,7 +267,7 @@ func (l *jaasLexer) wordRune() int {
 	return n
 }
 
-func (l *jaasLexer) word() string {
+func (l *jaasLexer) readWord() string {
 	start := l.pos
 	for n := l.wordRune(); n > 0; n = l.wordRune() {
 		l.pos += n
@@ -305,8 +305,8 @@ func (l *jaasLexer) skipBlanks() {
 	}
 }
 
-// quoted reads a quoted string with Java's escapes; it may not span lines.
-func (l *jaasLexer) quoted(quote byte) string {
+// readQuoted reads a quoted string with Java's escapes; it may not span lines.
+func (l *jaasLexer) readQuoted(quote byte) string {
 	var b strings.Builder
 	for l.pos++; l.pos < len(l.text); l.pos++ {
 		switch c := l.text[l.pos]; {
@@ -318,7 +318,7 @@ func (l *jaasLexer) quoted(quote byte) string {
 			return ""
 		case c == '\\' && l.pos+1 < len(l.text):
 			l.pos++
-			l.escape(&b)
+			l.readEscape(&b)
 		default:
 			b.WriteByte(c)
 		}
@@ -327,8 +327,8 @@ func (l *jaasLexer) quoted(quote byte) string {
 	return ""
 }
 
-// escape reads the characters after a backslash, and leaves pos on the last of them.
-func (l *jaasLexer) escape(b *strings.Builder) {
+// readEscape reads the characters after a backslash, and leaves pos on the last of them.
+func (l *jaasLexer) readEscape(b *strings.Builder) {
 	c := l.text[l.pos]
 	if c >= '0' && c <= '7' {
 		most := 2 // maximum number of octal digits; three only up to \377

@@ -60,7 +60,7 @@ type Key struct {
 	Type       kmsg.ConfigType
 	Default    string // textual form; meaningless if NoDefault
 	NoDefault  bool   // the default is null: unset
-	Valid      Valid
+	Valid      Constraint
 	Importance string  // Kafka's own grading: HIGH, MEDIUM or LOW
 	Dynamic    Dynamic // for broker keys only; topic, group and client metrics keys can always be altered
 	Internal   bool    // hidden from DescribeConfigs unless set in the file

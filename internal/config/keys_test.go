@@ -165,8 +165,8 @@ var wordedRules = map[string]ValidKind{
 // validRange is the text of a range, such as [0,...], [1,...,9] or [1,...,9] or -1.
 var validRange = regexp.MustCompile(`^\[([^,]+),\.\.\.(?:,([^,]+))?\](?: or (\S+))?$`)
 
-func parseValid(text string, t kmsg.ConfigType) (Valid, error) {
-	v := Valid{Text: text}
+func parseValid(text string, t kmsg.ConfigType) (Constraint, error) {
+	v := Constraint{Text: text}
 	if kind, ok := wordedRules[text]; ok {
 		v.Kind = kind
 		return v, nil

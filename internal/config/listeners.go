@@ -107,7 +107,7 @@ func parseEndpoints(value string) ([]endpoint, error) {
 		if port < 0 {
 			return nil, fmt.Errorf("port of %s is negative", entry)
 		}
-		name := strings.ToUpper(trim(m[1]))
+		name := strings.ToUpper(javaTrim(m[1]))
 		if name == "" {
 			return nil, fmt.Errorf("listener name of %s is empty", entry)
 		}
@@ -156,13 +156,13 @@ func parseProtocolMap(value string) (map[string]SecurityProtocol, error) {
 	m := make(map[string]SecurityProtocol)
 	for _, e := range SplitCSV(value) {
 		name, protocol, ok := cutLast(e, ':')
-		name = strings.ToUpper(trim(name))
+		name = strings.ToUpper(javaTrim(name))
 		if !ok || name == "" {
 			return nil, fmt.Errorf("%s is not of the form listenerName:securityProtocol", e)
 		}
-		p, ok := parseSecurityProtocol(trim(protocol))
+		p, ok := parseSecurityProtocol(javaTrim(protocol))
 		if !ok {
-			return nil, fmt.Errorf("%s is not a security protocol", trim(protocol))
+			return nil, fmt.Errorf("%s is not a security protocol", javaTrim(protocol))
 		}
 		if _, twice := m[name]; twice {
 			return nil, fmt.Errorf("listener %s appears twice", name)
@@ -251,7 +251,7 @@ func (c *Config) listenersValue() string {
 	if !portSet {
 		port.Value = "9092"
 	}
-	return "PLAINTEXT://" + bracketed(host.Value) + ":" + port.Value
+	return "PLAINTEXT://" + bracketIPv6(host.Value) + ":" + port.Value
 }
 
 // advertisedValue returns the value of advertised.listeners, else that of its removed predecessors, else "".
@@ -273,10 +273,10 @@ func (c *Config) advertisedValue() string {
 			port.Value = p.Value
 		}
 	}
-	return "PLAINTEXT://" + bracketed(host.Value) + ":" + port.Value
+	return "PLAINTEXT://" + bracketIPv6(host.Value) + ":" + port.Value
 }
 
-func bracketed(host string) string {
+func bracketIPv6(host string) string {
 	if strings.Contains(host, ":") && !strings.HasPrefix(host, "[") {
 		return "[" + host + "]"
 	}

@@ -175,10 +175,10 @@ func (l *loader) collect() error {
 	}
 	for _, over := range l.o.Overrides {
 		name, value, ok := strings.Cut(over, "=")
-		if !ok || trim(name) == "" {
+		if !ok || javaTrim(name) == "" {
 			return fmt.Errorf("--override %s: want key=value", over)
 		}
-		l.set(Setting{Name: trim(name), Value: value, File: FromCommandLine})
+		l.set(Setting{Name: javaTrim(name), Value: value, File: FromCommandLine})
 	}
 	if l.o.MapEnvironment {
 		l.mapClientAuth()
@@ -187,9 +187,9 @@ func (l *loader) collect() error {
 }
 
 func (l *loader) set(s Setting) {
-	s.Value, s.Source = trim(s.Value), kmsg.ConfigSourceStaticBrokerConfig
+	s.Value, s.Source = javaTrim(s.Value), kmsg.ConfigSourceStaticBrokerConfig
 	if old, ok := l.c.static[s.Name]; ok && old.Line > 0 && s.Line > 0 && old.Value != s.Value {
-		l.note(NoteDuplicate, s, "line %d sets it too; this later line takes effect", old.Line)
+		l.addNote(NoteDuplicate, s, "line %d sets it too; this later line takes effect", old.Line)
 	}
 	l.c.static[s.Name] = s
 }
@@ -223,7 +223,7 @@ func (c *Config) inFileOrder() []Setting {
 	return list
 }
 
-func (l *loader) note(kind NoteKind, s Setting, format string, args ...any) {
+func (l *loader) addNote(kind NoteKind, s Setting, format string, args ...any) {
 	l.notes = append(l.notes, Note{Kind: kind, Setting: s, Message: fmt.Sprintf(format, args...)})
 }
 
@@ -242,7 +242,7 @@ func (l *loader) failKey(key, format string, args ...any) {
 func (l *loader) check(s Setting) {
 	k, listener, _ := lookupPrefixed(s.Name)
 	if k == nil {
-		l.unknown(s)
+		l.reportUnknownKey(s)
 		return
 	}
 	if k.NoDefault && s.Value == "" && !k.Sensitive() && k.Type != kmsg.ConfigTypeList && k.Type != kmsg.ConfigTypeString && k.Type != kmsg.ConfigTypeClass {
@@ -250,9 +250,9 @@ func (l *loader) check(s Setting) {
 		return
 	}
 	if listener != "" && listener != lower(listener) {
-		l.note(NoteOther, s, "has no effect: the listener name in a prefix is written in lower case, %s%s.", listenerPrefix, lower(listener))
+		l.addNote(NoteOther, s, "has no effect: the listener name in a prefix is written in lower case, %s%s.", listenerPrefix, lower(listener))
 	}
-	if k.unsets(s.Value) {
+	if k.isUnsetByEmpty(s.Value) {
 		// Apache treats an empty string as "not set" for these keys, or fails in odd ways.
 		delete(l.c.static, s.Name)
 		return
@@ -262,21 +262,21 @@ func (l *loader) check(s Setting) {
 		l.fail(shown, k.Valid.String(), "%s", err)
 		return
 	}
-	if reason := k.refuses(s.Value); reason != "" {
+	if reason := k.unsupportedReason(s.Value); reason != "" {
 		l.fail(s, strings.Join(k.Known, ", "), "%s", reason)
 		return
 	}
-	l.tell(k, s)
+	l.noteIfIneffective(k, s)
 }
 
-// unsets reports whether an empty value means that the key is not set.
-func (k *Key) unsets(value string) bool {
+// isUnsetByEmpty reports whether an empty value means that the key is not set.
+func (k *Key) isUnsetByEmpty(value string) bool {
 	return value == "" && k.NoDefault && (k.Type == kmsg.ConfigTypeString || k.Type == kmsg.ConfigTypeClass) && k.Valid.Kind == ValidAny
 }
 
-// refuses returns the reason if a value is valid for Apache Kafka but Barnabas does not support it. Otherwise it returns
+// unsupportedReason returns the reason if a value is valid for Apache Kafka but Barnabas does not support it. Otherwise it returns
 // "".
-func (k *Key) refuses(value string) string {
+func (k *Key) unsupportedReason(value string) string {
 	switch {
 	case k.RefuseTrue && strings.EqualFold(value, "true"):
 		return "Barnabas cannot do this yet, and ignoring the setting would be misleading"
@@ -293,22 +293,22 @@ func (k *Key) refuses(value string) string {
 	return ""
 }
 
-// tell adds a note if a key does not have the effect that the operator may expect.
-func (l *loader) tell(k *Key, s Setting) {
+// noteIfIneffective adds a note if a key does not have the effect that the operator may expect.
+func (l *loader) noteIfIneffective(k *Key, s Setting) {
 	if !k.NoDefault && s.Value == k.Default {
 		return
 	}
 	switch {
 	case k.Release == ReleaseOld && k.Tier == TierHonoured && l.c.IsSet("listeners"):
-		l.note(NoteRemoved, s, "Kafka 3.0 removed this key; it has no effect because listeners is set")
+		l.addNote(NoteRemoved, s, "Kafka 3.0 removed this key; it has no effect because listeners is set")
 	case k.Release == ReleaseOld && k.Tier == TierHonoured:
-		l.note(NoteRemoved, s, "Kafka 3.0 removed this key; it is honoured here because listeners is not set. Write listeners and advertised.listeners instead")
+		l.addNote(NoteRemoved, s, "Kafka 3.0 removed this key; it is honoured here because listeners is not set. Write listeners and advertised.listeners instead")
 	case k.Tier == TierAbandoned:
-		l.note(NoteRemoved, s, "Kafka removed this key; it has no effect")
+		l.addNote(NoteRemoved, s, "Kafka removed this key; it has no effect")
 	case k.Tier == TierNotYet:
-		l.note(NoteNotYet, s, "not yet effective")
+		l.addNote(NoteNotYet, s, "not yet effective")
 	case k.Tier == TierNoEffect:
-		l.note(NoteNoEffect, s, "no effect here")
+		l.addNote(NoteNoEffect, s, "no effect here")
 	}
 }
 
@@ -316,9 +316,9 @@ func (l *loader) tell(k *Key, s Setting) {
 // lines is parsed as a configuration key. So an unknown key that has no dot and is at least this long is never printed.
 const minKeyLineLength = 32
 
-// unknown reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
+// reportUnknownKey reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
 // variable of a container image.
-func (l *loader) unknown(s Setting) {
+func (l *loader) reportUnknownKey(s Setting) {
 	if reason := l.c.pluginRestriction(s); reason != "" {
 		l.refuse(s, reason)
 		return
@@ -329,15 +329,15 @@ func (l *loader) unknown(s Setting) {
 	if len(s.Name) >= minKeyLineLength && !strings.Contains(s.Name, ".") {
 		delete(l.c.static, s.Name) // so that nothing prints it
 		s.Name = ""
-		l.note(NoteUnknownKey, s, "unknown key, which may be a part of a secret. In a value of several lines, each line but the last ends with a backslash")
+		l.addNote(NoteUnknownKey, s, "unknown key, which may be a part of a secret. In a value of several lines, each line but the last ends with a backslash")
 		return
 	}
 	if what := removedKeys[s.Name]; what != "" {
-		l.note(NoteRemoved, s, "removed from Barnabas, delete the line: %s", what)
+		l.addNote(NoteRemoved, s, "removed from Barnabas, delete the line: %s", what)
 		return
 	}
 	n := Note{Kind: NoteUnknownKey, Setting: s, Message: "unknown key"}
-	if n.Nearest = nearest(s.Name); n.Nearest != "" {
+	if n.Nearest = similarKey(s.Name); n.Nearest != "" {
 		n.Message += "; did you mean " + n.Nearest + "?"
 	}
 	l.notes = append(l.notes, n)

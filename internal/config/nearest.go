@@ -1,9 +1,9 @@
 package config
 
-// nearest returns the broker key that is most similar to an unknown name, or "" if none is similar.
-func nearest(name string) string {
+// similarKey returns the broker key that is most similar to an unknown name, or "" if none is similar.
+func similarKey(name string) string {
 	if listener, rest, ok := cutListenerPrefix(name); ok {
-		if n := nearest(rest); n != "" {
+		if n := similarKey(rest); n != "" {
 			return listenerPrefix + listener + "." + n
 		}
 		return ""

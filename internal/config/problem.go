@@ -16,7 +16,7 @@ type Problem struct {
 // Error returns the file and line, the key, the value, the reason and what is allowed. It leaves out the value of a secret.
 func (p *Problem) Error() string {
 	var b strings.Builder
-	if at := p.place(); at != "" {
+	if at := p.location(); at != "" {
 		b.WriteString(at + ": ")
 	}
 	if p.Name != "" {
@@ -33,7 +33,7 @@ func (p *Problem) Error() string {
 	return b.String()
 }
 
-func (s Setting) place() string {
+func (s Setting) location() string {
 	if s.Line > 0 {
 		return s.File + ":" + strconv.Itoa(s.Line)
 	}
@@ -97,7 +97,7 @@ func (n Note) String() string {
 	if n.Name != "" {
 		s = n.Name + ": " + s
 	}
-	if at := n.place(); at != "" {
+	if at := n.location(); at != "" {
 		s = at + ": " + s
 	}
 	return s

@@ -58,7 +58,7 @@ type lineReader struct {
 func (r *lineReader) next() (text []byte, at int, ok bool) {
 	for r.pos < len(r.data) {
 		at = r.line
-		first, continued := r.natural()
+		first, continued := r.physicalLine()
 		if len(first) == 0 && !continued {
 			continue
 		}
@@ -68,7 +68,7 @@ func (r *lineReader) next() (text []byte, at int, ok bool) {
 		text = append([]byte(nil), first...)
 		for continued && r.pos < len(r.data) {
 			var more []byte
-			more, continued = r.natural()
+			more, continued = r.physicalLine()
 			if len(more) > 0 && (more[0] == '#' || more[0] == '!') && len(text) == 0 {
 				// The text before the comment character is empty, so Java treats this line as a comment.
 				more, continued = nil, false
@@ -83,9 +83,9 @@ func (r *lineReader) next() (text []byte, at int, ok bool) {
 	return nil, 0, false
 }
 
-// natural returns one physical line of the file, without leading blanks. If the line ends with a backslash, the backslash is
+// physicalLine returns one physical line of the file, without leading blanks. If the line ends with a backslash, the backslash is
 // removed and continued is true: the next line belongs to this one.
-func (r *lineReader) natural() (line []byte, continued bool) {
+func (r *lineReader) physicalLine() (line []byte, continued bool) {
 	start := r.pos
 	for r.pos < len(r.data) && r.data[r.pos] != '\n' && r.data[r.pos] != '\r' {
 		r.pos++
@@ -198,7 +198,7 @@ func hex4(b []byte) (uint16, bool) {
 	return u, true
 }
 
-// trim drops outer white space as java.lang.String.trim does: everything up to U+0020.
-func trim(s string) string {
+// javaTrim drops outer white space as java.lang.String.trim does: everything up to U+0020.
+func javaTrim(s string) string {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 }

@@ -45,21 +45,21 @@ func (c *Config) resolveProviders(o Options) Problems {
 		if strings.HasPrefix(name, "config.providers") {
 			continue
 		}
-		value, err := expand(s.Value, providers)
+		value, err := expandVariables(s.Value, providers)
 		if err != nil {
 			problems = append(problems, &Problem{Setting: s, Reason: err.Error(), secret: sensitiveName(name)})
 			continue
 		}
 		if value != s.Value {
-			s.unresolved, s.Value = s.Value, trim(value)
+			s.unresolved, s.Value = s.Value, javaTrim(value)
 		}
 		c.static[name] = s
 	}
 	return problems
 }
 
-// expand replaces each variable once. It does not expand the results again.
-func expand(value string, providers map[string]provider) (string, error) {
+// expandVariables replaces each variable once. It does not expand the results again.
+func expandVariables(value string, providers map[string]provider) (string, error) {
 	var failed error
 	out := variablePattern().ReplaceAllStringFunc(value, func(variable string) string {
 		m := variablePattern().FindStringSubmatch(variable)
@@ -115,8 +115,8 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 		Allowed: strings.Join([]string{fileProvider, directoryProvider, envProvider}, ", ")}
 }
 
-// inside reports whether a path is in one of the allowed directories. An empty list allows all paths.
-func inside(path string, allowed []string) bool {
+// isInAllowedDir reports whether a path is in one of the allowed directories. An empty list allows all paths.
+func isInAllowedDir(path string, allowed []string) bool {
 	if len(allowed) == 0 {
 		return true
 	}
@@ -132,7 +132,7 @@ func inside(path string, allowed []string) bool {
 func fileValues(o Options, allowed []string) provider {
 	files := make(map[string]map[string]string)
 	return func(path, key string) (string, error) {
-		if path == "" || !inside(path, allowed) {
+		if path == "" || !isInAllowedDir(path, allowed) {
 			return "", errNotFound
 		}
 		if files[path] == nil {
@@ -160,7 +160,7 @@ func fileValues(o Options, allowed []string) provider {
 func directoryValues(o Options, allowed []string) provider {
 	return func(path, key string) (string, error) {
 		// The key is a file's name, not a path out of the directory.
-		if path == "" || key == "" || key != filepath.Base(key) || key == ".." || !inside(path, allowed) {
+		if path == "" || key == "" || key != filepath.Base(key) || key == ".." || !isInAllowedDir(path, allowed) {
 			return "", errNotFound
 		}
 		entries, err := o.ReadDir(path)

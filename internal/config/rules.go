@@ -33,7 +33,7 @@ func (l *loader) crossCheck(complete bool) {
 	if len(l.problems) > 0 || !complete {
 		return
 	}
-	c.broker = c.view(nil)
+	c.broker = c.buildView(nil)
 	c.parseDefaults()
 	l.checkProfile()
 }
@@ -74,7 +74,7 @@ func (l *loader) checkZooKeeper() {
 		l.failKey("controller.listener.names", "must be empty when not running in KRaft mode")
 	}
 	id, max := c.nodeID(), c.int32("reserved.broker.max.id")
-	switch generate := c.boolean("broker.id.generation.enable"); {
+	switch generate := c.boolValue("broker.id.generation.enable"); {
 	case generate && id > max:
 		l.failKey("broker.id", "must be less than or equal to reserved.broker.max.id, which is %d", max)
 	case !generate && id < 0:
@@ -117,17 +117,17 @@ func (l *loader) checkKRaft(roles []string) {
 
 func (l *loader) checkLimits() {
 	c := l.c
-	if c.long("max.connections.per.ip") == 0 && c.text("max.connections.per.ip.overrides") == "" {
+	if c.int64Value("max.connections.per.ip") == 0 && c.text("max.connections.per.ip.overrides") == "" {
 		l.failKey("max.connections.per.ip", "can be set to zero only if max.connections.per.ip.overrides is set")
 	}
-	if q, s := c.long("queued.max.request.bytes"), c.long("socket.request.max.bytes"); q > 0 && q < s {
+	if q, s := c.int64Value("queued.max.request.bytes"), c.int64Value("socket.request.max.bytes"); q > 0 && q < s {
 		l.failKey("queued.max.request.bytes", "must be larger or equal to socket.request.max.bytes, which is %d", s)
 	}
-	if idle, delay := c.long("connections.max.idle.ms"), c.long("connection.failed.authentication.delay.ms"); idle >= 0 && delay >= idle {
+	if idle, delay := c.int64Value("connections.max.idle.ms"), c.int64Value("connection.failed.authentication.delay.ms"); idle >= 0 && delay >= idle {
 		l.failKey("connection.failed.authentication.delay.ms", "must be less than connections.max.idle.ms, which is %d", idle)
 	}
 	atMost := func(low, high string) {
-		if a, b := c.long(low), c.long(high); a > b {
+		if a, b := c.int64Value(low), c.int64Value(high); a > b {
 			l.failKey(low, "must be less than or equal to %s, which is %d", high, b)
 		}
 	}
@@ -140,7 +140,7 @@ func (l *loader) checkLimits() {
 			atMost("group."+kind+"."+what, "group."+kind+".max."+what)
 		}
 		heartbeat, session := "group."+kind+".heartbeat.interval.ms", "group."+kind+".session.timeout.ms"
-		if timeout := c.long(session); c.long(heartbeat) >= timeout {
+		if timeout := c.int64Value(session); c.int64Value(heartbeat) >= timeout {
 			l.failKey(heartbeat, "must be less than %s, which is %d", session, timeout)
 		}
 	}
@@ -151,13 +151,13 @@ func (l *loader) checkLimits() {
 	if p := c.list("group.coordinator.rebalance.protocols"); !slices.Contains(p, "classic") {
 		l.failKey("group.coordinator.rebalance.protocols", "the classic rebalance protocol must be enabled")
 	}
-	if codec := c.long("offsets.topic.compression.codec"); codec < 0 || codec > 4 {
+	if codec := c.int64Value("offsets.topic.compression.codec"); codec < 0 || codec > 4 {
 		l.failKey("offsets.topic.compression.codec", "unknown codec: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")
 	}
-	if lifetime, threads := c.long("log.cleaner.dedupe.buffer.size"), c.long("log.cleaner.threads"); threads > 0 && lifetime/threads <= 1<<20 {
+	if lifetime, threads := c.int64Value("log.cleaner.dedupe.buffer.size"), c.int64Value("log.cleaner.threads"); threads > 0 && lifetime/threads <= 1<<20 {
 		l.failKey("log.cleaner.dedupe.buffer.size", "must be more than 1 MiB per cleaner thread")
 	}
-	if lag := c.long("log.cleaner.min.compaction.lag.ms"); lag > c.long("log.cleaner.max.compaction.lag.ms") {
+	if lag := c.int64Value("log.cleaner.min.compaction.lag.ms"); lag > c.int64Value("log.cleaner.max.compaction.lag.ms") {
 		l.failKey("log.cleaner.min.compaction.lag.ms", "must not be above log.cleaner.max.compaction.lag.ms")
 	}
 }

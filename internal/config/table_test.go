@@ -138,7 +138,7 @@ func TestEveryKeyIsSortedDocumentedAndDefaultsAreValid(t *testing.T) {
 			if !k.NoDefault && k.Check(k.Default) != nil {
 				t.Errorf("%s: default %q: %v", k.Name, k.Default, k.Check(k.Default))
 			}
-			if !k.NoDefault && k.refuses(k.Default) != "" {
+			if !k.NoDefault && k.unsupportedReason(k.Default) != "" {
 				t.Errorf("%s: default %q is refused", k.Name, k.Default)
 			}
 		}

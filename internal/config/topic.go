@@ -16,7 +16,7 @@ import (
 func (c *Config) topicValue(overrides map[string]string, name string) (value string, ok bool) {
 	if v, ok := overrides[name]; ok {
 		if k := Lookup(ScopeTopic, name); k != nil && k.Check(v) == nil {
-			return trim(v), true
+			return javaTrim(v), true
 		}
 	}
 	return c.TopicDefault(name)
@@ -36,7 +36,7 @@ func (c *Config) TopicDefault(name string) (value string, ok bool) {
 		if s.factor == 1 {
 			return v, true
 		}
-		return strconv.FormatInt(s.convert(c.long(s.name)), 10), true
+		return strconv.FormatInt(s.convert(c.int64Value(s.name)), 10), true
 	}
 	return k.Default, !k.NoDefault
 }
@@ -55,33 +55,33 @@ func (c *Config) topic(overrides map[string]string) *log.Config {
 	t := topicView{c, overrides}
 	policy := t.list("cleanup.policy")
 	cfg := &log.Config{
-		SegmentSize:               t.long("segment.bytes"),
-		SegmentAge:                t.millis("segment.ms"),
-		SegmentJitter:             t.millis("segment.jitter.ms"),
-		MaxIndexSize:              t.long("segment.index.bytes"),
-		IndexInterval:             t.long("index.interval.bytes"),
-		Preallocate:               t.boolean("preallocate"),
-		FlushMessages:             t.long("flush.messages"),
-		FlushInterval:             t.millis("flush.ms"),
+		SegmentSize:               t.int64Value("segment.bytes"),
+		SegmentAge:                t.durationValue("segment.ms"),
+		SegmentJitter:             t.durationValue("segment.jitter.ms"),
+		MaxIndexSize:              t.int64Value("segment.index.bytes"),
+		IndexInterval:             t.int64Value("index.interval.bytes"),
+		Preallocate:               t.boolValue("preallocate"),
+		FlushMessages:             t.int64Value("flush.messages"),
+		FlushInterval:             t.durationValue("flush.ms"),
 		Durable:                   c.TopicDurability(overrides),
-		FileDeleteDelay:           t.millis("file.delete.delay.ms"),
+		FileDeleteDelay:           t.durationValue("file.delete.delay.ms"),
 		Delete:                    slices.Contains(policy, "delete"),
 		Compact:                   slices.Contains(policy, "compact"),
-		RetentionAge:              t.unlimited("retention.ms"),
-		RetentionSize:             t.long("retention.bytes"),
-		DeleteRetention:           t.millis("delete.retention.ms"),
-		MinCompactLag:             t.millis("min.compaction.lag.ms"),
-		MaxCompactLag:             t.millis("max.compaction.lag.ms"),
-		MinDirtyRatio:             t.double("min.cleanable.dirty.ratio"),
-		MaxMessageSize:            int(t.long("max.message.bytes")),
-		MaxDecompressedRecordSize: int(t.long("max.decompressed.message.bytes")),
+		RetentionAge:              t.durationOrUnlimited("retention.ms"),
+		RetentionSize:             t.int64Value("retention.bytes"),
+		DeleteRetention:           t.durationValue("delete.retention.ms"),
+		MinCompactLag:             t.durationValue("min.compaction.lag.ms"),
+		MaxCompactLag:             t.durationValue("max.compaction.lag.ms"),
+		MinDirtyRatio:             t.floatValue("min.cleanable.dirty.ratio"),
+		MaxMessageSize:            int(t.int64Value("max.message.bytes")),
+		MaxDecompressedRecordSize: int(t.int64Value("max.decompressed.message.bytes")),
 		TimestampType:             protocol.CreateTime,
 		TimestampBeforeMax:        t.timestampMax("before"),
 		TimestampAfterMax:         t.timestampMax("after"),
 		CompressionLevel:          log.CompressionLevelDefault,
 	}
 	if internal, ok := overrides["internal.segment.bytes"]; ok {
-		if n, err := strconv.ParseInt(trim(internal), 10, 32); err == nil && n > 0 {
+		if n, err := strconv.ParseInt(javaTrim(internal), 10, 32); err == nil && n > 0 {
 			cfg.SegmentSize = n
 		}
 	}
@@ -96,7 +96,7 @@ func (c *Config) topic(overrides map[string]string) *log.Config {
 
 // TopicMinInsyncReplicas returns min.insync.replicas for a topic with the given overrides.
 func (c *Config) TopicMinInsyncReplicas(overrides map[string]string) int {
-	return int(topicView{c, overrides}.long("min.insync.replicas"))
+	return int(topicView{c, overrides}.int64Value("min.insync.replicas"))
 }
 
 // TopicDurability is barnabas.durable of a topic.
@@ -106,13 +106,13 @@ func (c *Config) TopicDurability(overrides map[string]string) log.Durability {
 
 // TopicDownConversion is message.downconversion.enable of a topic.
 func (c *Config) TopicDownConversion(overrides map[string]string) bool {
-	return topicView{c, overrides}.boolean("message.downconversion.enable")
+	return topicView{c, overrides}.boolValue("message.downconversion.enable")
 }
 
 // TopicSchemaValidation is confluent.key.schema.validation and confluent.value.schema.validation of a topic.
 func (c *Config) TopicSchemaValidation(overrides map[string]string) (keys, values bool) {
 	t := topicView{c, overrides}
-	return t.boolean("confluent.key.schema.validation"), t.boolean("confluent.value.schema.validation")
+	return t.boolValue("confluent.key.schema.validation"), t.boolValue("confluent.value.schema.validation")
 }
 
 // durabilities are the values of barnabas.durable.
@@ -123,7 +123,7 @@ type topicView struct {
 	overrides map[string]string
 }
 
-func (t topicView) parsed(name string) any {
+func (t topicView) parsedValue(name string) any {
 	if v, ok := t.overrides[name]; ok {
 		if p, err := Lookup(ScopeTopic, name).parse(v); err == nil {
 			return p
@@ -153,42 +153,42 @@ func (c *Config) parseDefaults() {
 	c.topicDefault = c.topic(nil)
 }
 
-func (t topicView) long(name string) int64 { n, _ := t.parsed(name).(int64); return n }
+func (t topicView) int64Value(name string) int64 { n, _ := t.parsedValue(name).(int64); return n }
 
-func (t topicView) boolean(name string) bool { b, _ := t.parsed(name).(bool); return b }
+func (t topicView) boolValue(name string) bool { b, _ := t.parsedValue(name).(bool); return b }
 
-func (t topicView) double(name string) float64 { f, _ := t.parsed(name).(float64); return f }
+func (t topicView) floatValue(name string) float64 { f, _ := t.parsedValue(name).(float64); return f }
 
-func (t topicView) text(name string) string { s, _ := t.parsed(name).(string); return s }
+func (t topicView) text(name string) string { s, _ := t.parsedValue(name).(string); return s }
 
-func (t topicView) list(name string) []string { l, _ := t.parsed(name).([]string); return l }
+func (t topicView) list(name string) []string { l, _ := t.parsedValue(name).([]string); return l }
 
-func (t topicView) millis(name string) time.Duration {
-	return durationOf(t.long(name), time.Millisecond)
+func (t topicView) durationValue(name string) time.Duration {
+	return durationOf(t.int64Value(name), time.Millisecond)
 }
 
-// unlimited is like the method millis, but returns -1 for any negative number.
-func (t topicView) unlimited(name string) time.Duration {
-	if t.long(name) < 0 {
+// durationOrUnlimited is like the method durationValue, but returns -1 for any negative number.
+func (t topicView) durationOrUnlimited(name string) time.Duration {
+	if t.int64Value(name) < 0 {
 		return -1
 	}
-	return t.millis(name)
+	return t.durationValue(name)
 }
 
 // timestampMax returns message.timestamp.<side>.max.ms. The deprecated message.timestamp.difference.max.ms replaces it if
 // the deprecated key is set and the newer key still has a default value (that of Barnabas or that of Kafka 3.9).
 func (t topicView) timestampMax(side string) time.Duration {
 	name := "message.timestamp." + side + ".max.ms"
-	n := t.long(name)
+	n := t.int64Value(name)
 	atDefault := n == math.MaxInt64 || strconv.FormatInt(n, 10) == Lookup(ScopeTopic, name).Default
-	if difference := t.long("message.timestamp.difference.max.ms"); atDefault && difference != math.MaxInt64 {
+	if difference := t.int64Value("message.timestamp.difference.max.ms"); atDefault && difference != math.MaxInt64 {
 		n = difference
 	}
 	return durationOf(n, time.Millisecond)
 }
 
 func (t topicView) compression(cfg *log.Config) {
-	level := func(name string) int { return int(t.long("compression." + name + ".level")) }
+	level := func(name string) int { return int(t.int64Value("compression." + name + ".level")) }
 	switch name := strings.ToLower(t.text("compression.type")); name {
 	case "producer":
 		cfg.ProducerCodec = true

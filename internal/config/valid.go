@@ -24,8 +24,8 @@ const (
 
 const noMax = math.MaxFloat64
 
-// Valid describes which values a key accepts.
-type Valid struct {
+// Constraint describes which values a key accepts.
+type Constraint struct {
 	Kind     ValidKind
 	Min, Max float64  // for ValidRange: the inclusive bounds; Max is noMax if there is no upper bound
 	Values   []string // for ValidOneOf, ValidOneOfFold and ValidListOf: the allowed values
@@ -34,6 +34,6 @@ type Valid struct {
 }
 
 // String returns the rule as Kafka's own documentation writes it, or "" if any value will do.
-func (v Valid) String() string { return v.Text }
+func (v Constraint) String() string { return v.Text }
 
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

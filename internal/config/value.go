@@ -46,7 +46,7 @@ func (e *valueError) Error() string { return e.reason }
 
 // parse returns the value as bool, string, int64, float64 or []string.
 func (k *Key) parse(value string) (any, error) {
-	value = trim(value)
+	value = javaTrim(value)
 	bad := func(format string, args ...any) (any, error) {
 		return nil, &valueError{value, fmt.Sprintf(format, args...)}
 	}
@@ -60,7 +60,7 @@ func (k *Key) parse(value string) (any, error) {
 		}
 		return bad("Expected value to be either true or false")
 	case kmsg.ConfigTypeShort, kmsg.ConfigTypeInt, kmsg.ConfigTypeLong:
-		n, err := strconv.ParseInt(value, 10, bits(k.Type))
+		n, err := strconv.ParseInt(value, 10, intBits(k.Type))
 		if err != nil {
 			return bad("Not a number of type %s", k.Type)
 		}
@@ -79,8 +79,8 @@ func (k *Key) parse(value string) (any, error) {
 	}
 }
 
-// bits is the width of an integer type.
-func bits(t kmsg.ConfigType) int {
+// intBits is the width of an integer type.
+func intBits(t kmsg.ConfigType) int {
 	switch t {
 	case kmsg.ConfigTypeShort:
 		return 16
@@ -129,7 +129,7 @@ func splitList(value string) []string {
 	}
 	list := strings.Split(value, ",")
 	for i := range list {
-		list[i] = trim(list[i])
+		list[i] = javaTrim(list[i])
 	}
 	// Java's split drops trailing empty strings only when no limit is given; Kafka gives -1.
 	return list
@@ -139,7 +139,7 @@ func splitList(value string) []string {
 func SplitCSV(value string) []string {
 	var list []string
 	for _, e := range strings.Split(value, ",") {
-		if e = trim(e); e != "" {
+		if e = javaTrim(e); e != "" {
 			list = append(list, e)
 		}
 	}
@@ -147,7 +147,7 @@ func SplitCSV(value string) []string {
 }
 
 // checkNumber checks the range. shown returns the number as Apache prints it.
-func (v Valid) checkNumber(f float64, shown func() string) error {
+func (v Constraint) checkNumber(f float64, shown func() string) error {
 	if v.Kind != ValidRange {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (v Valid) checkNumber(f float64, shown func() string) error {
 	return &valueError{shown(), reason}
 }
 
-func (v Valid) checkList(list []string, name string) error {
+func (v Constraint) checkList(list []string, name string) error {
 	switch v.Kind {
 	case ValidListOf:
 		for _, e := range list {
@@ -191,7 +191,7 @@ func (v Valid) checkList(list []string, name string) error {
 	return nil
 }
 
-func (v Valid) checkText(value string) error {
+func (v Constraint) checkText(value string) error {
 	switch v.Kind {
 	case ValidOneOf:
 		if !slices.Contains(v.Values, value) {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// view builds the [Broker] struct, which holds the settings as typed fields. If the settings yield no listeners, it keeps
+// buildView builds the [Broker] struct, which holds the settings as typed fields. If the settings yield no listeners, it keeps
 // those of the previous struct (the argument before), because listeners do not change while a broker runs.
-func (c *Config) view(before *Broker) *Broker {
+func (c *Config) buildView(before *Broker) *Broker {
 	b := new(Broker)
-	fill(reflect.ValueOf(b).Elem(), c.parsed)
+	fillTaggedFields(reflect.ValueOf(b).Elem(), c.parsedValue)
 
 	// Fields that depend on more than the value of one key.
 	b.NodeID, b.LogDirs = c.nodeID(), c.logDirs()
@@ -46,15 +46,15 @@ func (c *Config) view(before *Broker) *Broker {
 	return b
 }
 
-// fill sets each struct field that has a `key` tag to the value of that key, and descends into nested structs. The function
+// fillTaggedFields sets each struct field that has a `key` tag to the value of that key, and descends into nested structs. The function
 // parsed returns the value of a key, or nil if the key is unset. For a time.Duration field, the unit is taken from the
 // suffix of the key's name.
-func fill(into reflect.Value, parsed func(key string) any) {
+func fillTaggedFields(into reflect.Value, parsed func(key string) any) {
 	for i := range into.NumField() {
 		field, key := into.Field(i), into.Type().Field(i).Tag.Get("key")
 		if key == "" {
 			if field.Kind() == reflect.Struct {
-				fill(field, parsed)
+				fillTaggedFields(field, parsed)
 			}
 			continue
 		}
@@ -98,11 +98,11 @@ func (c *Config) GroupSettings(own map[string]string) GroupSettings {
 func (c *Config) groupSettings(own map[string]string) (s GroupSettings) {
 	text := func(name string) string {
 		if v, ok := own[name]; ok {
-			return trim(v)
+			return javaTrim(v)
 		}
-		return trim(c.GroupDefault(name))
+		return javaTrim(c.GroupDefault(name))
 	}
-	fill(reflect.ValueOf(&s).Elem(), func(name string) any {
+	fillTaggedFields(reflect.ValueOf(&s).Elem(), func(name string) any {
 		v, _ := (&Key{Type: Lookup(ScopeGroup, name).Type}).parse(text(name))
 		return v
 	})

@@ -69,7 +69,7 @@ func (c *cluster) run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for id := 1; id <= c.nodes; id++ {
-		if err := os.WriteFile(c.file(id), []byte(c.properties(id, secret)), 0o600); err != nil {
+		if err := os.WriteFile(c.configFile(id), []byte(c.properties(id, secret)), 0o600); err != nil {
 			return err
 		}
 		node, err := c.start(ctx, id)
@@ -84,10 +84,10 @@ func (c *cluster) run(ctx context.Context) (err error) {
 	if err := c.waitUntilServing(ctx, ended); err != nil {
 		return err
 	}
-	c.explain()
+	c.printUsage()
 	for left := c.nodes; left > 0; left-- {
 		if id := <-ended; ctx.Err() == nil {
-			fmt.Fprintf(c.stdout, "Broker %d has exited. Start it again: %s start %s\n", id, c.program, c.file(id))
+			fmt.Fprintf(c.stdout, "Broker %d has exited. Start it again: %s start %s\n", id, c.program, c.configFile(id))
 		}
 	}
 	return nil
@@ -109,16 +109,18 @@ func (c *cluster) secret() (string, error) {
 	return secret, os.WriteFile(path, []byte(secret+"\n"), 0o600)
 }
 
-func (c *cluster) file(id int) string {
+func (c *cluster) configFile(id int) string {
 	return filepath.Join(c.dir, fmt.Sprintf("broker-%d.properties", id))
 }
-func (c *cluster) log(id int) string { return filepath.Join(c.dir, fmt.Sprintf("broker-%d.log", id)) }
+func (c *cluster) logFile(id int) string {
+	return filepath.Join(c.dir, fmt.Sprintf("broker-%d.log", id))
+}
 func (c *cluster) address(id int) string {
 	return fmt.Sprintf("localhost:%d", c.port+id-1)
 }
 
-// console returns the address of a broker's web console.
-func (c *cluster) console(id int) string { return fmt.Sprintf("localhost:%d", c.port+200+id-1) }
+// consoleAddress returns the address of a broker's web console.
+func (c *cluster) consoleAddress(id int) string { return fmt.Sprintf("localhost:%d", c.port+200+id-1) }
 
 func (c *cluster) properties(id int, secret string) string {
 	var voters []string
@@ -142,17 +144,17 @@ barnabas.cluster.secret=%[8]s
 barnabas.admin.listener=
 barnabas.console.listener=HTTP://%[9]s
 `, id, strings.Join(voters, ","), c.address(id), c.port+100+id-1, filepath.Join(c.dir, fmt.Sprintf("data-%d", id)),
-		replicas, max(1, replicas-1), secret, c.console(id))
+		replicas, max(1, replicas-1), secret, c.consoleAddress(id))
 }
 
 // start starts one broker, which gets a SIGTERM when ctx ends.
 func (c *cluster) start(ctx context.Context, id int) (*exec.Cmd, error) {
-	log, err := os.OpenFile(c.log(id), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(c.logFile(id), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	node := exec.CommandContext(ctx, c.program, "start", c.file(id))
+	node := exec.CommandContext(ctx, c.program, "start", c.configFile(id))
 	node.Stdout, node.Stderr = log, log
 	node.Cancel = func() error {
 		if err := node.Process.Signal(syscall.SIGTERM); !errors.Is(err, errors.ErrUnsupported) {
@@ -167,12 +169,12 @@ func (c *cluster) start(ctx context.Context, id int) (*exec.Cmd, error) {
 // waitUntilServing returns when every broker answers.
 func (c *cluster) waitUntilServing(ctx context.Context, ended <-chan int) error {
 	for id := 1; id <= c.nodes; id++ {
-		for !answers(ctx, c.address(id)) {
+		for !acceptsConnections(ctx, c.address(id)) {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
 			case id := <-ended:
-				return fmt.Errorf("broker %d does not start; %s says why", id, c.log(id))
+				return fmt.Errorf("broker %d does not start; %s says why", id, c.logFile(id))
 			case <-time.After(20 * time.Millisecond):
 			}
 		}
@@ -180,14 +182,14 @@ func (c *cluster) waitUntilServing(ctx context.Context, ended <-chan int) error 
 	return nil
 }
 
-func answers(ctx context.Context, address string) bool {
+func acceptsConnections(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	r, err := probe.Ask(ctx, address)
 	return err == nil && r.Kafka
 }
 
-func (c *cluster) explain() {
+func (c *cluster) printUsage() {
 	var addresses []string
 	for id := 1; id <= c.nodes; id++ {
 		addresses = append(addresses, c.address(id))
@@ -205,5 +207,5 @@ Kill one broker: kill -9 $(pgrep -f broker-2.properties)
 Start it again: %[3]s start %[4]s
 Configurations, data and logs are in %[5]s. Another node can join if it has the barnabas.cluster.secret from %[6]s.
 Ctrl-C stops all.
-`, c.nodes, strings.Join(addresses, ","), c.program, c.file(min(2, c.nodes)), c.dir, filepath.Join(c.dir, secretName), c.console(1))
+`, c.nodes, strings.Join(addresses, ","), c.program, c.configFile(min(2, c.nodes)), c.dir, filepath.Join(c.dir, secretName), c.consoleAddress(1))
 }

@@ -16,8 +16,8 @@ import (
 // connectTimeout is how long a controller has to answer.
 const connectTimeout = 3 * time.Second
 
-// controllers checks what the connections between this node and the controllers need: names, ports and the secret.
-func (x *examination) controllers(ctx context.Context) {
+// checkControllers checks what the connections between this node and the controllers need: names, ports and the secret.
+func (x *examination) checkControllers(ctx context.Context) {
 	b := x.c.Broker()
 	if b.ZooKeeper.Connect != "" {
 		return
@@ -60,7 +60,7 @@ func (x *examination) controllers(ctx context.Context) {
 			}
 			continue
 		}
-		x.controller(ctx, dialer, v.Host, at)
+		x.checkController(ctx, dialer, v.Host, at)
 	}
 }
 
@@ -70,14 +70,14 @@ func (x *examination) advertisedController(at string) {
 		if !l.Advertised {
 			continue
 		}
-		if host, port := x.advertised(l); strings.EqualFold(net.JoinHostPort(host, port), at) {
+		if host, port := x.advertisedAddress(l); strings.EqualFold(net.JoinHostPort(host, port), at) {
 			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.", "listener %s advertises %s, which is a controller's address: controllers do not serve clients", l.Name, at)
 		}
 	}
 }
 
-// controller checks that the name of another controller can be resolved, and connects to it.
-func (x *examination) controller(ctx context.Context, dialer *interbroker.Dialer, host, at string) {
+// checkController checks that the name of another controller can be resolved, and connects to it.
+func (x *examination) checkController(ctx context.Context, dialer *interbroker.Dialer, host, at string) {
 	if x.o.Offline {
 		x.add("controllers", Skipped, "", "controller %s is on another machine", at)
 		return

@@ -40,7 +40,7 @@ type examination struct {
 func Examine(ctx context.Context, o Options) *Report {
 	x := &examination{o: o, s: o.System}
 	x.Checks, x.Clients = []Check{}, []Client{}
-	x.configuration()
+	x.checkConfiguration()
 	if x.c == nil {
 		return &x.Report
 	}
@@ -56,26 +56,26 @@ func Examine(ctx context.Context, o Options) *Report {
 	}
 	for _, l := range x.c.Broker().Listeners {
 		if !l.Controller {
-			x.listener(ctx, l)
+			x.checkListener(ctx, l)
 		}
 	}
-	x.controllers(ctx)
+	x.checkControllers(ctx)
 	x.settings(ctx)
 	x.httpListeners(ctx)
 	x.adminPort(ctx)
-	x.acls()
+	x.checkACLs()
 	if err := security.CheckScramUsers(x.c); err != nil {
 		x.add("sasl", Problem, "", "%v", err)
 	}
-	x.files()
-	x.storage()
-	x.durability()
-	x.limits()
+	x.checkFiles()
+	x.checkStorage()
+	x.checkDurability()
+	x.checkLimits()
 	return &x.Report
 }
 
-// configuration loads the configuration, which also validates all of it.
-func (x *examination) configuration() {
+// checkConfiguration loads the configuration, which also validates all of it.
+func (x *examination) checkConfiguration() {
 	c, notes, err := config.Check(x.o.Load)
 	var problems config.Problems
 	if errors.As(err, &problems) {
@@ -151,8 +151,8 @@ func (x *examination) adminPort(ctx context.Context) {
 	}
 }
 
-// files checks whether the broker could create the files that it opens when it starts.
-func (x *examination) files() {
+// checkFiles checks whether the broker could create the files that it opens when it starts.
+func (x *examination) checkFiles() {
 	for _, key := range []string{"barnabas.audit.log.file", "barnabas.telemetry.receiver"} {
 		path, _ := x.c.Value(key)
 		if path == "" || path == "off" || path == "log" {
@@ -164,8 +164,8 @@ func (x *examination) files() {
 	}
 }
 
-// acls checks the settings of the authorizer. Without a super user, no client could create the first ACL.
-func (x *examination) acls() {
+// checkACLs checks the settings of the authorizer. Without a super user, no client could create the first ACL.
+func (x *examination) checkACLs() {
 	a := x.c.Broker().Authorization
 	if a.ClassName == "" {
 		return // Examine has already reported this as a security weakness
@@ -198,8 +198,8 @@ const (
 	lowSpaceParts = 20 // space is also low if less than 1/20 of the disk is free
 )
 
-// storage checks the data directories.
-func (x *examination) storage() {
+// checkStorage checks the data directories.
+func (x *examination) checkStorage() {
 	b := x.c.Broker()
 	if err := log.CheckDirs(log.OS{}, b.LogDirs, b.NodeID); err != nil {
 		x.add("storage", Problem, "Correct log.dirs or node.id.", "%v", err)
@@ -215,7 +215,7 @@ func (x *examination) storage() {
 		info, err := x.s.Stat(dir)
 		switch {
 		case err != nil:
-			parent := x.existing(dir)
+			parent := x.nearestExistingDir(dir)
 			if !x.s.Writable(parent) {
 				x.add("storage", Problem, "Make the directory, owned by the broker's user.", "log directory %s does not exist and cannot be created: %s is not writable", dir, parent)
 				continue
@@ -242,8 +242,8 @@ func (x *examination) storage() {
 	}
 }
 
-// durability reports whether a power failure can lose acknowledged records.
-func (x *examination) durability() {
+// checkDurability reports whether a power failure can lose acknowledged records.
+func (x *examination) checkDurability() {
 	const key = "barnabas.durable"
 	switch value, _ := x.c.Value(key); value {
 	case "on":
@@ -255,8 +255,8 @@ func (x *examination) durability() {
 	}
 }
 
-// existing returns dir, or the nearest directory above it that exists.
-func (x *examination) existing(dir string) string {
+// nearestExistingDir returns dir, or the nearest directory above it that exists.
+func (x *examination) nearestExistingDir(dir string) string {
 	for dir != filepath.Dir(dir) { // stop at the root directory
 		if _, err := x.s.Stat(dir); err == nil {
 			return dir
@@ -269,7 +269,7 @@ func (x *examination) existing(dir string) string {
 // wantedFiles is the limit on open files that Apache Kafka recommends for a broker.
 const wantedFiles = 100_000
 
-func (x *examination) limits() {
+func (x *examination) checkLimits() {
 	n, err := x.s.MaxFiles()
 	switch {
 	case err != nil:
@@ -283,8 +283,8 @@ func (x *examination) limits() {
 // address is where a listener binds.
 func address(l config.Listener) string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
 
-// advertised returns the address that the listener tells clients.
-func (x *examination) advertised(l config.Listener) (host, port string) {
+// advertisedAddress returns the address that the listener tells clients.
+func (x *examination) advertisedAddress(l config.Listener) (host, port string) {
 	host = cmp.Or(l.AdvertisedHost, x.hostName)
 	return host, strconv.Itoa(cmp.Or(l.AdvertisedPort, l.Port))
 }

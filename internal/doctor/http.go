@@ -31,7 +31,7 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	case check.TLSErr != nil:
 		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
 	case check.TLS != nil:
-		x.certificate(l, check.TLS)
+		x.checkCertificate(l, check.TLS)
 	}
 	provider := l.Name == config.ConsoleListener && x.c.Broker().ConsoleOpenID.Issuer != ""
 	if provider && x.c.HTTPTokenListener(l) == "" {

@@ -14,20 +14,20 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// listener checks one listener: its socket, the address that it advertises, its certificate and its
+// checkListener checks one listener: its socket, the address that it advertises, its certificate and its
 // mechanisms.
-func (x *examination) listener(ctx context.Context, l config.Listener) {
-	running := x.socket(ctx, l)
+func (x *examination) checkListener(ctx context.Context, l config.Listener) {
+	running := x.checkSocket(ctx, l)
 	x.running = x.running || running
 	if l.Advertised {
-		x.advertisement(ctx, l, running)
+		x.checkAdvertisedAddress(ctx, l, running)
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
 	switch {
 	case check.TLSErr != nil:
 		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)
 	case check.TLS != nil:
-		x.certificate(l, check.TLS)
+		x.checkCertificate(l, check.TLS)
 	}
 	if check.AnonymousErr != nil {
 		x.add("security", Problem, "", "listener %s: %v", l.Name, check.AnonymousErr)
@@ -68,9 +68,9 @@ func (x *examination) noUsers(l config.Listener) bool {
 	return true
 }
 
-// socket checks whether the listener's port can be bound. It returns true if a Kafka broker already listens on the port.
+// checkSocket checks whether the listener's port can be bound. It returns true if a Kafka broker already listens on the port.
 // That may be the very broker whose configuration is being checked.
-func (x *examination) socket(ctx context.Context, l config.Listener) (running bool) {
+func (x *examination) checkSocket(ctx context.Context, l config.Listener) (running bool) {
 	if l.Port == 0 {
 		x.add("listener", OK, "", "listener %s binds any free port", l.Name)
 		return false
@@ -97,9 +97,9 @@ func (x *examination) socket(ctx context.Context, l config.Listener) (running bo
 	return false
 }
 
-// advertisement checks whether clients can connect to the address that the listener advertises.
-func (x *examination) advertisement(ctx context.Context, l config.Listener, running bool) {
-	host, port := x.advertised(l)
+// checkAdvertisedAddress checks whether clients can connect to the address that the listener advertises.
+func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Listener, running bool) {
+	host, port := x.advertisedAddress(l)
 	told := net.JoinHostPort(host, port)
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.IsLoopback() && !isLoopback(l.Host) {
@@ -140,8 +140,8 @@ func isLoopback(host string) bool {
 // soon is how long before a certificate expires the report warns of it.
 const soon = 30 * 24 * time.Hour
 
-// certificate checks the certificates that a listener shows its clients.
-func (x *examination) certificate(l config.Listener, s *tlsconf.Server) {
+// checkCertificate checks the certificates that a listener shows its clients.
+func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 	for _, w := range s.Warnings() {
 		x.add("certificate", Warning, "", "listener %s: %s", l.Name, w)
 	}
@@ -165,8 +165,8 @@ func (x *examination) certificate(l config.Listener, s *tlsconf.Server) {
 	if x.s.Now().Before(leaf.NotBefore) {
 		x.add("certificate", Problem, "Check this machine's clock.", "listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
 	}
-	x.chain(l, config.Certificates[0].Certificate)
-	if host, _ := x.advertised(l); l.Advertised {
+	x.checkChain(l, config.Certificates[0].Certificate)
+	if host, _ := x.advertisedAddress(l); l.Advertised {
 		if err := leaf.VerifyHostname(host); err != nil {
 			do := "Get a certificate for the host that advertised.listeners names: barnabas cert server, for tests."
 			if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 {
@@ -186,8 +186,8 @@ func describe(c *x509.Certificate) string {
 	return c.Subject.String()
 }
 
-// chain checks that each certificate is signed by the next one, up to an authority.
-func (x *examination) chain(l config.Listener, raw [][]byte) {
+// checkChain checks that each certificate is signed by the next one, up to an authority.
+func (x *examination) checkChain(l config.Listener, raw [][]byte) {
 	var chain []*x509.Certificate
 	for _, der := range raw {
 		c, err := x509.ParseCertificate(der)
@@ -221,7 +221,7 @@ func (x *examination) chain(l config.Listener, raw [][]byte) {
 
 // client adds to the report what a client of the listener needs.
 func (x *examination) client(l config.Listener) {
-	host, port := x.advertised(l)
+	host, port := x.advertisedAddress(l)
 	c := Client{Listener: l.Name, Address: net.JoinHostPort(host, port), SecurityProtocol: l.Protocol.String()}
 	var p strings.Builder
 	fmt.Fprintf(&p, "bootstrap.servers=%s\nsecurity.protocol=%s\n", c.Address, c.SecurityProtocol)
@@ -240,7 +240,7 @@ func (x *examination) client(l config.Listener) {
 		for _, m := range strings.Split(text, ",") {
 			c.Mechanisms = append(c.Mechanisms, strings.TrimSpace(m))
 		}
-		m := best(c.Mechanisms)
+		m := recommendedMechanism(c.Mechanisms)
 		fmt.Fprintf(&p, "sasl.mechanism=%s\n", m)
 		switch m {
 		case "GSSAPI":
@@ -257,8 +257,8 @@ func (x *examination) client(l config.Listener) {
 	x.Clients = append(x.Clients, c)
 }
 
-// best returns the mechanism that the report recommends.
-func best(mechanisms []string) string {
+// recommendedMechanism returns the mechanism that the report recommends.
+func recommendedMechanism(mechanisms []string) string {
 	for _, m := range []string{"SCRAM-SHA-512", "SCRAM-SHA-256", "GSSAPI", "OAUTHBEARER", "PLAIN"} {
 		for _, have := range mechanisms {
 			if have == m {

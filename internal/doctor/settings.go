@@ -82,7 +82,7 @@ func (x *examination) seedBrokers() (seeds []string) {
 		}
 	}
 	if x.running && (len(seeds) > 0 || b.ZooKeeper.Connect != "") {
-		seeds = slices.Insert(seeds, 0, net.JoinHostPort(x.advertised(*l)))
+		seeds = slices.Insert(seeds, 0, net.JoinHostPort(x.advertisedAddress(*l)))
 	}
 	return seeds
 }

@@ -55,9 +55,9 @@ var (
 	errDown     = errors.New("it is down")
 )
 
-// peer is what is known of another broker. It is kept while the broker is down, and dropped when the broker has left the
+// peerState is what is known of another broker. It is kept while the broker is down, and dropped when the broker has left the
 // cluster.
-type peer struct {
+type peerState struct {
 	settings     Settings         // nil if the broker has never answered
 	registration *metadata.Broker // the registration under which it gave the settings
 	err          error            // why the last request failed
@@ -74,7 +74,7 @@ type Monitor struct {
 	report atomic.Pointer[Report]
 
 	mu           sync.Mutex // a leaf lock; never held during a request
-	peers        map[int32]peer
+	peers        map[int32]peerState
 	running      bool // Run has begun, so the image has this broker's registration and all earlier ones
 	informed     bool // the wait that Report.Waiting describes is over
 	reconfigured bool // a dynamic setting of brokers has changed since the last round began
@@ -82,7 +82,7 @@ type Monitor struct {
 
 // New returns a monitor that has heard from no other broker.
 func New(opts Options) *Monitor {
-	m := &Monitor{opts: opts, changed: make(chan struct{}, 1), refresh: make(chan chan struct{}), peers: map[int32]peer{}}
+	m := &Monitor{opts: opts, changed: make(chan struct{}, 1), refresh: make(chan chan struct{}), peers: map[int32]peerState{}}
 	m.image.Store(metadata.EmptyImage())
 	m.report.Store(&Report{})
 	if opts.Clustered {
@@ -136,7 +136,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	var waiters []chan struct{}
 	all, backoff := true, minPause
 	for {
-		reconfigured := m.round(ctx, all)
+		reconfigured := m.askBrokers(ctx, all)
 		for _, done := range waiters {
 			close(done)
 		}
@@ -178,9 +178,9 @@ func (m *Monitor) takeWaiters() (waiters []chan struct{}) {
 	}
 }
 
-// round asks the running brokers whose settings may have changed, or all of them. It reports whether a dynamic setting had
+// askBrokers asks the running brokers whose settings may have changed, or all of them. It reports whether a dynamic setting had
 // changed since the round before.
-func (m *Monitor) round(ctx context.Context, all bool) (reconfigured bool) {
+func (m *Monitor) askBrokers(ctx context.Context, all bool) (reconfigured bool) {
 	m.mu.Lock()
 	reconfigured, m.reconfigured = m.reconfigured, false
 	known := maps.Clone(m.peers)
@@ -228,7 +228,7 @@ func (m *Monitor) update(change func()) {
 func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	// With ZooKeeper a broker that is down has no registration, and only its replicas show that it belongs to the cluster.
 	replicas := sync.OnceValue(func() map[int32]int { return countReplicas(image) })
-	maps.DeleteFunc(m.peers, func(id int32, _ peer) bool { return image.Broker(id) == nil && replicas()[id] == 0 })
+	maps.DeleteFunc(m.peers, func(id int32, _ peerState) bool { return image.Broker(id) == nil && replicas()[id] == 0 })
 
 	r := &Report{Unheard: map[int32]error{}}
 	for _, b := range image.Brokers() {

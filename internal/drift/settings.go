@@ -112,12 +112,12 @@ func Describe(ctx context.Context, broker kmsg.Requestor, name string, keys ...s
 	return resp.Resources[0].Configs, nil
 }
 
-// described holds the entries of a DescribeConfigs response, by name.
-type described map[string]config.Entry
+// describedConfigs holds the entries of a DescribeConfigs response, by name.
+type describedConfigs map[string]config.Entry
 
 // fromEntries picks the compared settings. Of two entries with one name, the later one counts.
 func fromEntries(entries []config.Entry) Settings {
-	d := described{}
+	d := describedConfigs{}
 	for _, key := range hiddenKeys { // not listed means not set
 		d[key] = config.Entry{Name: key, Value: &config.Lookup(config.ScopeBroker, key).Default, Source: kmsg.ConfigSourceDefaultConfig}
 	}
@@ -139,7 +139,7 @@ func fromEntries(entries []config.Entry) Settings {
 			s[key] = Value{Text: text, Written: key + " " + text, Source: e.Source}
 		}
 	}
-	if v, ok := d.age(); ok {
+	if v, ok := d.retentionMs(); ok {
 		s[keyAge] = v
 	}
 	d.addListeners(s)
@@ -147,7 +147,7 @@ func fromEntries(entries []config.Entry) Settings {
 }
 
 // text returns the value of an entry, or "" if it has none.
-func (d described) text(name string) string {
+func (d describedConfigs) text(name string) string {
 	if v := d[name].Value; v != nil {
 		return strings.TrimSpace(*v)
 	}
@@ -155,7 +155,7 @@ func (d described) text(name string) string {
 }
 
 // value returns the value of the entry with the given name, which is key or key with a listener's prefix.
-func (d described) value(name, key string) (Value, bool) {
+func (d describedConfigs) value(name, key string) (Value, bool) {
 	e, ok := d[name]
 	if !ok || e.IsSensitive {
 		return Value{}, false
@@ -187,9 +187,9 @@ func sortedList(list, separator string) string {
 	return strings.Join(slices.Compact(items), separator)
 }
 
-// age returns the retention time in milliseconds, or -1 if it is unlimited. The first of its three keys that has a value
+// retentionMs returns the retention time in milliseconds, or -1 if it is unlimited. The first of its three keys that has a value
 // decides.
-func (d described) age() (Value, bool) {
+func (d describedConfigs) retentionMs() (Value, bool) {
 	for _, unit := range []struct {
 		key string
 		ms  int64
@@ -210,7 +210,7 @@ func (d described) age() (Value, bool) {
 
 // addListeners adds the settings of each listener under its prefix. A listener that only one of two brokers has is thus not
 // compared.
-func (d described) addListeners(s Settings) {
+func (d describedConfigs) addListeners(s Settings) {
 	protocols := map[string]string{}
 	for _, pair := range config.SplitCSV(strings.ToUpper(d.text("listener.security.protocol.map"))) {
 		name, security, _ := strings.Cut(pair, ":")

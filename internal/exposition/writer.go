@@ -20,21 +20,23 @@ type Writer struct {
 func (w *Writer) Bytes() []byte { return w.b }
 
 // Gauge begins a family of values that go up and down. If a value is passed, it is written as a sample without labels.
-func (w *Writer) Gauge(name, help string, value ...int64) { w.family(name, "gauge", help, value...) }
+func (w *Writer) Gauge(name, help string, value ...int64) {
+	w.beginFamily(name, "gauge", help, value...)
+}
 
 // Counter begins a family of values that only grow. Its name ends in _total. If a value is passed, it is written as a
 // sample without labels.
 func (w *Writer) Counter(name, help string, value ...int64) {
-	w.family(name, "counter", help, value...)
+	w.beginFamily(name, "counter", help, value...)
 }
 
 // Histogram begins a family for [Writer.Buckets].
-func (w *Writer) Histogram(name, help string) { w.family(name, "histogram", help) }
+func (w *Writer) Histogram(name, help string) { w.beginFamily(name, "histogram", help) }
 
 // Summary begins a family for [Writer.Total].
-func (w *Writer) Summary(name, help string) { w.family(name, "summary", help) }
+func (w *Writer) Summary(name, help string) { w.beginFamily(name, "summary", help) }
 
-func (w *Writer) family(name, kind, help string, value ...int64) {
+func (w *Writer) beginFamily(name, kind, help string, value ...int64) {
 	w.name = name
 	w.b = append(w.b, "# HELP "...)
 	w.b = append(w.b, name...)
@@ -52,14 +54,14 @@ func (w *Writer) family(name, kind, help string, value ...int64) {
 
 // Int writes a sample. labels alternates between names and values.
 func (w *Writer) Int(value int64, labels ...string) {
-	w.sample("", labels, "")
+	w.beginSample("", labels, "")
 	w.b = strconv.AppendInt(w.b, value, 10)
 	w.b = append(w.b, '\n')
 }
 
 // Float writes a sample. labels alternates between names and values.
 func (w *Writer) Float(value float64, labels ...string) {
-	w.sample("", labels, "")
+	w.beginSample("", labels, "")
 	w.b = appendFloat(w.b, value)
 	w.b = append(w.b, '\n')
 }
@@ -83,7 +85,7 @@ func (w *Writer) Buckets(bounds []float64, counts []int64, sum float64, labels .
 		if i < len(bounds) {
 			bound = bounds[i]
 		}
-		w.sample("_bucket", labels, string(appendFloat(nil, bound)))
+		w.beginSample("_bucket", labels, string(appendFloat(nil, bound)))
 		w.b = strconv.AppendInt(w.b, total, 10)
 		w.b = append(w.b, '\n')
 	}
@@ -92,16 +94,16 @@ func (w *Writer) Buckets(bounds []float64, counts []int64, sum float64, labels .
 
 // Total writes one summary without quantiles: the number of observations and their sum.
 func (w *Writer) Total(count int64, sum float64, labels ...string) {
-	w.sample("_sum", labels, "")
+	w.beginSample("_sum", labels, "")
 	w.b = appendFloat(w.b, sum)
 	w.b = append(w.b, '\n')
-	w.sample("_count", labels, "")
+	w.beginSample("_count", labels, "")
 	w.b = strconv.AppendInt(w.b, count, 10)
 	w.b = append(w.b, '\n')
 }
 
-// sample writes a sample's name and labels, and the blank before its value.
-func (w *Writer) sample(suffix string, labels []string, bound string) {
+// beginSample writes a sample's name and labels, and the blank before its value.
+func (w *Writer) beginSample(suffix string, labels []string, bound string) {
 	if cap(w.b)-len(w.b) < 512 {
 		w.b = slices.Grow(w.b, max(16<<10, len(w.b))) // grow in large steps; append alone would copy a large response many times
 	}
@@ -109,11 +111,11 @@ func (w *Writer) sample(suffix string, labels []string, bound string) {
 	w.b = append(w.b, suffix...)
 	separator := byte('{')
 	for i := 0; i+1 < len(labels); i += 2 {
-		w.label(separator, labels[i], labels[i+1])
+		w.writeLabel(separator, labels[i], labels[i+1])
 		separator = ','
 	}
 	if bound != "" {
-		w.label(separator, "le", bound)
+		w.writeLabel(separator, "le", bound)
 		separator = ','
 	}
 	if separator == ',' {
@@ -122,7 +124,7 @@ func (w *Writer) sample(suffix string, labels []string, bound string) {
 	w.b = append(w.b, ' ')
 }
 
-func (w *Writer) label(separator byte, name, value string) {
+func (w *Writer) writeLabel(separator byte, name, value string) {
 	w.b = append(w.b, separator)
 	w.b = append(w.b, name...)
 	w.b = append(w.b, `="`...)

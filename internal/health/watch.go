@@ -70,8 +70,8 @@ func commandFor(command, topic string, options ...string) string {
 	return "barnabas " + command + " " + strings.Join(arguments, " ")
 }
 
-// ongoing is an incident that has begun.
-type ongoing struct {
+// openIncident is an incident that has begun.
+type openIncident struct {
 	finding
 	since, seen time.Time
 	logged      time.Time // zero until it has lasted long enough to be logged
@@ -81,7 +81,7 @@ type ongoing struct {
 // Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may use it.
 type Watch struct {
 	Sources
-	ongoing map[string]*ongoing
+	ongoing map[string]*openIncident
 	own     int64                      // lines that the watch has logged
 	open    atomic.Pointer[[]Incident] // as of the last check; nil before the first
 
@@ -95,7 +95,7 @@ type Watch struct {
 
 // New returns a watch that has seen nothing yet.
 func New(s Sources) *Watch {
-	return &Watch{Sources: s, ongoing: map[string]*ongoing{}, cluster: clusterState{controller: -1}}
+	return &Watch{Sources: s, ongoing: map[string]*openIncident{}, cluster: clusterState{controller: -1}}
 }
 
 // Run checks every two seconds until ctx ends.
@@ -121,7 +121,7 @@ func (w *Watch) Check(now func() time.Time) {
 	for _, f := range found {
 		o := w.ongoing[f.key]
 		if o == nil {
-			o = &ongoing{since: at}
+			o = &openIncident{since: at}
 			w.ongoing[f.key] = o
 		}
 		o.finding, o.seen = f, at
@@ -151,7 +151,7 @@ func (w *Watch) Check(now func() time.Time) {
 	w.open.Store(&open)
 }
 
-func (w *Watch) isDue(o *ongoing, now time.Time) bool {
+func (w *Watch) isDue(o *openIncident, now time.Time) bool {
 	switch {
 	case o.logged.IsZero():
 		return now.Sub(o.since) >= o.patience

@@ -41,7 +41,7 @@ type Options struct {
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
 	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, stdout: stdout}
-	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.offsets}[step]
+	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.commitOldOffsets}[step]
 	if run == nil {
 		return fmt.Errorf("there is no step %q", step)
 	}
@@ -69,7 +69,7 @@ func (c *command) becomeBroker(subcommand string) error {
 	if subcommand != "copy" && subcommand != "cancel" {
 		return nil
 	}
-	err := owner.Become(c.config.Broker().LogDirs[0])
+	err := owner.SwitchToOwner(c.config.Broker().LogDirs[0])
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (c *command) copy(ctx context.Context) error {
 	}
 	fmt.Fprintf(c.stdout, "%s\nCopied to %s.\n\nNext, when this is done on all brokers: in every server.properties remove zookeeper.connect, and in a cluster\n"+
 		"set controller.quorum.voters and the controller listener, as docs/cluster.md says. Then start all brokers.\n"+
-		"To go back instead: barnabas migrate cancel. That is possible until the first broker has started without ZooKeeper.\n", summary(m), path)
+		"To go back instead: barnabas migrate cancel. That is possible until the first broker has started without ZooKeeper.\n", summaryLine(m), path)
 	return nil
 }
 

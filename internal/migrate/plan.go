@@ -28,21 +28,21 @@ func isListening(ctx context.Context, b *metadata.Broker) bool {
 	return true
 }
 
-// replicas counts the replicas on one broker: in total, those that are in sync, and those that are the only replica of their
+// replicaCounts counts the replicas on one broker: in total, those that are in sync, and those that are the only replica of their
 // partition.
-type replicas struct{ all, inSync, alone int }
+type replicaCounts struct{ all, inSync, alone int }
 
 // planOf describes the state of the migration and its next step, and reports whether that step can be taken now.
 func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.Context, *metadata.Broker) bool) (text string, isReady bool) {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%s\n", summary(m))
-	counts := map[int32]*replicas{}
+	fmt.Fprintf(&out, "%s\n", summaryLine(m))
+	counts := map[int32]*replicaCounts{}
 	behind, firstBehind := 0, ""
 	for t := range m.Image.Topics() {
 		for i, p := range t.Partitions {
 			for _, id := range p.Replicas {
 				if counts[id] == nil {
-					counts[id] = &replicas{}
+					counts[id] = &replicaCounts{}
 				}
 				counts[id].all++
 				if p.InISR(id) {
@@ -81,7 +81,7 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 			silent = append(silent, strconv.Itoa(int(b.ID)))
 		}
 		if counts[b.ID] == nil {
-			counts[b.ID] = &replicas{}
+			counts[b.ID] = &replicaCounts{}
 		}
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%d of %d\n", b.ID, program, yes(b.ID == m.Controller), yes(listens), counts[b.ID].inSync, counts[b.ID].all)
 	}
@@ -128,8 +128,8 @@ func yes(is bool) string {
 	return "no"
 }
 
-// summary returns one line that counts the cluster's topics, users, ACLs, quotas and tokens.
-func summary(m *zkstore.Metadata) string {
+// summaryLine returns one line that counts the cluster's topics, users, ACLs, quotas and tokens.
+func summaryLine(m *zkstore.Metadata) string {
 	acls, users, quotas, tokens := 0, map[string]bool{}, 0, 0
 	for range m.Image.ACLs() {
 		acls++

@@ -32,7 +32,7 @@ func (c *command) verify(ctx context.Context) error {
 	}
 	defer client.Close()
 	here := describe(m.Image)
-	there, err := ask(ctx, kadm.NewClient(client))
+	there, err := describeRunningBrokers(ctx, kadm.NewClient(client))
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (c *command) verify(ctx context.Context) error {
 		fmt.Fprintf(c.stdout, "%d entries are the same, %d differ.\n", len(here)-len(lost), len(lost)+len(added))
 		return ErrReported
 	}
-	fmt.Fprintf(c.stdout, "%s\nAll %d entries are the same.\n", summary(m), len(here))
+	fmt.Fprintf(c.stdout, "%s\nAll %d entries are the same.\n", summaryLine(m), len(here))
 	return nil
 }
 
@@ -98,7 +98,7 @@ func describe(m *metadata.Image) (lines []string) {
 	}
 	for _, broker := range m.ConfigNames(metadata.BrokerResource) {
 		for key, value := range m.Config(metadata.BrokerResource, broker) {
-			add(brokerKeyLine, broker, key, shown(key, &value))
+			add(brokerKeyLine, broker, key, displayValue(key, &value))
 		}
 	}
 	for a := range m.ACLs() {
@@ -130,16 +130,16 @@ func entityText(kind, name string) string {
 	return fmt.Sprintf("%s %q", kind, name)
 }
 
-// shown returns the value of a broker's setting, and hides passwords.
-func shown(key string, value *string) string {
+// displayValue returns the value of a broker's setting, and hides passwords.
+func displayValue(key string, value *string) string {
 	if k := config.LookupBroker(key); k == nil || k.Sensitive() || value == nil {
 		return "[hidden]"
 	}
 	return *value
 }
 
-// ask queries the running brokers and renders their metadata in the same format as the function describe.
-func ask(ctx context.Context, client *kadm.Client) (lines []string, err error) {
+// describeRunningBrokers queries the running brokers and renders their metadata in the same format as the function describe.
+func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	all, err := client.Metadata(ctx)
 	if err != nil {
@@ -187,7 +187,7 @@ func ask(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 		}
 		for _, c := range r.Configs {
 			if c.Source == source && c.Key != metadata.UsedScramSeedsKey { // the first Barnabas broker adds that key
-				add(brokerKeyLine, r.Name, c.Key, shown(c.Key, c.Value))
+				add(brokerKeyLine, r.Name, c.Key, displayValue(c.Key, c.Value))
 			}
 		}
 	}

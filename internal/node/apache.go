@@ -60,7 +60,7 @@ func findApache(ctx context.Context, c *config.Config, metadataDir string, logge
 	for warned := time.Now(); ; {
 		var failures []error
 		for _, address := range found.addresses {
-			kind, peer, err := found.ask(ctx, address)
+			kind, peer, err := found.probeController(ctx, address)
 			switch {
 			case kind == interbroker.ApacheController:
 				logger.Info("The controllers are Apache Kafka's: this broker joins their cluster", "controller", address)
@@ -103,9 +103,9 @@ const movedBeforeStart = "Barnabas has replaced the controllers of Apache Kafka:
 // errMoved means that Barnabas replaced the controllers before one of Apache Kafka's had sent the metadata.
 var errMoved = errors.New("the controllers were replaced")
 
-// ask finds out which program is at the address of a controller. If it is a Barnabas, ask also asks it about its cluster,
+// probeController finds out which program is at the address of a controller. If it is a Barnabas, ask also asks it about its cluster,
 // and returns the kind even if that fails.
-func (a *apacheControllers) ask(ctx context.Context, address string) (interbroker.ControllerKind, raftstore.Peer, error) {
+func (a *apacheControllers) probeController(ctx context.Context, address string) (interbroker.ControllerKind, raftstore.Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
 	defer cancel()
 	kind, err := a.dialer.FindOut(ctx, address)
@@ -178,7 +178,7 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 
 // openApache opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
 // when they are replaced. If that happens before one of them has sent the metadata, openApache returns errMoved.
-func (s *Server) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
+func (s *Node) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
 	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
 	seen, _ := readFollowed(dir)
@@ -186,7 +186,7 @@ func (s *Server) openApache(ctx context.Context, c *config.Config, embedded raft
 	opening, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if _, err := s.apache.awaitMove(opening, func() followed { return seen }, logger); err == nil {
+		if _, err := s.apache.awaitMove(opening, func() followedPosition { return seen }, logger); err == nil {
 			cancel(errMoved)
 		}
 	})
@@ -207,7 +207,7 @@ func (s *Server) openApache(ctx context.Context, c *config.Config, embedded raft
 }
 
 // followApache returns a store with the metadata of Apache Kafka's controllers.
-func (s *Server) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
+func (s *Node) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
 	m := &c.Broker().Metadata
 	id := s.logs.ClusterID()
 	if id == "" {

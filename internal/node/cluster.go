@@ -20,9 +20,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// cluster holds this node's connections to the other nodes. Server.cluster is nil if this node has no controller listener
+// quorumLinks holds this node's connections to the other nodes. Node.cluster is nil if this node has no controller listener
 // and follows no controller.
-type cluster struct {
+type quorumLinks struct {
 	network   *interbroker.Network
 	address   string // the address at which other nodes reach this node
 	voters    []raftstore.Voter
@@ -36,7 +36,7 @@ type cluster struct {
 }
 
 // close closes the network, and stops the authentication and authorization of the controller listener.
-func (c *cluster) close() error {
+func (c *quorumLinks) close() error {
 	if c.security != nil {
 		c.security.Close()
 		c.access.close()
@@ -65,7 +65,7 @@ func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 
 // joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
 // because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
-func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*cluster, error) {
+func (s *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
 	b := c.Broker()
 	// Of several controller listeners, open the one to which other nodes connect.
 	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
@@ -79,7 +79,7 @@ func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer a
 		return nil, nil
 	}
 	listener := b.Listeners[i]
-	out := &cluster{votes: b.Metadata.AutoJoin, onlyVoter: true}
+	out := &quorumLinks{votes: b.Metadata.AutoJoin, onlyVoter: true}
 	for _, v := range b.Metadata.Controllers {
 		address := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: address})
@@ -128,12 +128,12 @@ func (s *Server) joinCluster(ctx context.Context, c *config.Config, authorizer a
 	return out, nil
 }
 
-// opened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
+// onStoreOpened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
 // ACLs.
-func (c *cluster) opened(store *raftstore.Store) {
+func (c *quorumLinks) onStoreOpened(store *raftstore.Store) {
 	if c.security != nil {
 		c.store.Store(store)
-		c.access.follow(store, func() {
+		c.access.followACLs(store, func() {
 			c.network.Recheck()
 			store.Recheck()
 		})
@@ -142,7 +142,7 @@ func (c *cluster) opened(store *raftstore.Store) {
 
 // auditControllerListener starts writing the listener's logins and refusals to the broker's audit log. A node that is
 // only a controller has no broker, and writes them to barnabas.audit.log.file.
-func (s *Server) auditControllerListener(c config.Audit) {
+func (s *Node) auditControllerListener(c config.Audit) {
 	switch {
 	case s.cluster == nil:
 	case s.broker != nil:
@@ -163,7 +163,7 @@ func (s *Server) auditControllerListener(c config.Audit) {
 
 // followControllers connects a node that is not a controller to the controllers. Such a node has no controller listener, so
 // it only makes outgoing connections.
-func (s *Server) followControllers(c *config.Config) (*cluster, error) {
+func (s *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 	m := &c.Broker().Metadata
 	secret, err := interbroker.ClusterSecret(c.Broker())
 	if err != nil {
@@ -173,7 +173,7 @@ func (s *Server) followControllers(c *config.Config) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &cluster{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: s.logger})}
+	out := &quorumLinks{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: s.logger})}
 	for _, v := range m.Controllers {
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})
 	}
@@ -201,6 +201,6 @@ func ownAddress(l config.Listener) string {
 }
 
 // configure makes the metadata store use the cluster's network.
-func (c *cluster) configure(o *raftstore.Options) {
+func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Network, o.Address, o.Voters, o.Votes = c.network, c.address, c.voters, c.votes
 }

@@ -67,9 +67,9 @@ func (a *controllerAccess) authorize(p auth.Principal, address netip.Addr) error
 	return nil
 }
 
-// follow starts copying the ACLs from the store, and calls changed whenever they change. The copy is marked complete only
+// followACLs starts copying the ACLs from the store, and calls changed whenever they change. The copy is marked complete only
 // after the store has caught up with the cluster.
-func (a *controllerAccess) follow(store *raftstore.Store, changed func()) {
+func (a *controllerAccess) followACLs(store *raftstore.Store, changed func()) {
 	if a.acls == nil {
 		return
 	}

@@ -68,13 +68,13 @@ func (c *controllers) config(t *testing.T, i int, user string) *config.Config {
 }
 
 // start starts one node, and stops it at the end of the test or when the result is called.
-func (c *controllers) start(t *testing.T, i int) (s *node.Server, stop func()) {
+func (c *controllers) start(t *testing.T, i int) (s *node.Node, stop func()) {
 	t.Helper()
 	return c.startAs(t, i, "node")
 }
 
 // startAs is start for a node that logs in at the others as a user.
-func (c *controllers) startAs(t *testing.T, i int, user string) (s *node.Server, stop func()) {
+func (c *controllers) startAs(t *testing.T, i int, user string) (s *node.Node, stop func()) {
 	t.Helper()
 	s, err := node.Open(t.Context(), node.Options{Config: c.config(t, i, user)})
 	if err != nil {
@@ -134,7 +134,7 @@ func mayActForCluster(principal string) metadata.ACL {
 		Principal: principal, Host: acl.Wildcard, Operation: acl.ClusterAction, Permission: acl.Allow}
 }
 
-func createACL(t *testing.T, s *node.Server, a metadata.ACL) {
+func createACL(t *testing.T, s *node.Node, a metadata.ACL) {
 	t.Helper()
 	if errs, err := s.Store().CreateACLs(t.Context(), []metadata.ACL{a}); err != nil || errs[0] != nil {
 		t.Fatal(err, errs)
@@ -168,7 +168,7 @@ func TestControllerFollowsACLs(t *testing.T) {
 // The leader connects to the other controllers by itself. It must not send the metadata to one that has lost its right.
 func TestControllerWithoutRightGetsNoMetadata(t *testing.T) {
 	c := newControllers(t, 3)
-	var nodes [3]*node.Server
+	var nodes [3]*node.Node
 	var stops [3]func()
 	var starting sync.WaitGroup
 	for i := range nodes {
@@ -176,7 +176,7 @@ func TestControllerWithoutRightGetsNoMetadata(t *testing.T) {
 	}
 	starting.Wait()
 	createACL(t, nodes[0], mayActForCluster("User:helper"))
-	hasACL := func(s *node.Server, principal string) bool {
+	hasACL := func(s *node.Node, principal string) bool {
 		for a := range s.Store().Image().ACLs() {
 			if a.Principal == principal {
 				return true
@@ -244,7 +244,7 @@ func TestOnlySuperUsersReachControllerWithoutMetadata(t *testing.T) {
 	c.refuses(t, 1, "alice")
 }
 
-func (c *controllers) startBoth(t *testing.T) (first *node.Server, stopFirst func(), second *node.Server, stopSecond func()) {
+func (c *controllers) startBoth(t *testing.T) (first *node.Node, stopFirst func(), second *node.Node, stopSecond func()) {
 	t.Helper()
 	var wg sync.WaitGroup
 	wg.Go(func() { second, stopSecond = c.start(t, 1) })

@@ -118,7 +118,7 @@ func another(k *config.Key) string {
 	return ""
 }
 
-func alter(t *testing.T, s *Server, name string, value *string) {
+func alter(t *testing.T, s *Node, name string, value *string) {
 	t.Helper()
 	entry := metadata.ConfigChange{Name: name, Value: value}
 	if value == nil {

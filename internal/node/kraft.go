@@ -42,7 +42,7 @@ func readKRaft(dir string) (*kraftimport.Metadata, error) {
 // importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller now,
 // it must also have been the only one before: the log of one controller out of several may lack committed records, or
 // contain uncommitted ones.
-func (s *Server) importKRaft(ctx context.Context, c *config.Config, dir string, read func() (*kraftimport.Metadata, error)) ([]metadata.Record, error) {
+func (s *Node) importKRaft(ctx context.Context, c *config.Config, dir string, read func() (*kraftimport.Metadata, error)) ([]metadata.Record, error) {
 	m, err := read()
 	if m == nil || err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func openServer(t *testing.T, overrides ...string) (*node.Server, error) {
+func openServer(t *testing.T, overrides ...string) (*node.Node, error) {
 	t.Helper()
 	c, err := config.Load(config.Options{Overrides: append([]string{"listeners=PLAINTEXT://127.0.0.1:0", "barnabas.admin.listener="}, overrides...)})
 	if err != nil {

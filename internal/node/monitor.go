@@ -20,8 +20,8 @@ type controllerOnly struct{ *broker.ClusterMetrics }
 // Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerOnly) Ready() bool { return c.HasLeader() }
 
-// Behind implements monitor.Broker.
-func (c controllerOnly) Behind() int { return 0 }
+// ReplicasBehind implements monitor.Broker.
+func (c controllerOnly) ReplicasBehind() int { return 0 }
 
 // Problems implements monitor.Broker.
 func (c controllerOnly) Problems() []string { return nil }

@@ -25,8 +25,8 @@ import (
 // removal of the file kraft-position marks the change: a broker that has an embedded store and no such file never asks for
 // Apache Kafka's controllers again.
 
-// followed says how far a broker has followed the metadata log of Apache Kafka's controllers. All of that was committed.
-type followed struct {
+// followedPosition says how far a broker has followed the metadata log of Apache Kafka's controllers. All of that was committed.
+type followedPosition struct {
 	clusterID string // empty at the first start of a broker with empty directories
 	raftstore.Position
 }
@@ -37,19 +37,19 @@ type followed struct {
 const followedName = "kraft-position"
 
 // readFollowed reads the file in dir. The boolean is false if there is no file that can be read.
-func readFollowed(dir string) (f followed, ok bool) {
+func readFollowed(dir string) (f followedPosition, ok bool) {
 	content, err := os.ReadFile(filepath.Join(dir, followedName))
 	if err == nil {
 		_, err = fmt.Sscan(string(content), &f.clusterID, &f.Epoch, &f.End)
 	}
 	if err != nil {
-		return followed{}, false
+		return followedPosition{}, false
 	}
 	return f, true
 }
 
 // write replaces the file in dir.
-func (f followed) write(dir string) error {
+func (f followedPosition) write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -74,12 +74,12 @@ func isBeforeMove(b *config.Broker, dir string) bool {
 //
 // It gives a broker whose directory of Apache Kafka is converted a position at the beginning of the log. So that broker too
 // refuses controllers that have begun without the metadata, instead of setting all its partitions aside.
-func (s *Server) prepareMove(b *config.Broker, dir string) error {
+func (s *Node) prepareMove(b *config.Broker, dir string) error {
 	switch id := s.logs.ClusterID(); {
 	case isBeforeMove(b, dir):
 		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
 	case b.Metadata.NoController && s.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
-		return followed{clusterID: id}.write(dir)
+		return followedPosition{clusterID: id}.write(dir)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ var errForming = errors.New("it is a Barnabas that waits for the other controlle
 // metadata, a replica that has left the ISR could be elected, and leader epochs and producer ids would be given out twice.
 //
 // The check uses the origin of the cluster, not the version of its image: the version passes any offset sooner or later.
-func (f followed) check(p raftstore.Peer) error {
+func (f followedPosition) check(p raftstore.Peer) error {
 	switch {
 	case !p.InCluster:
 		return errForming
@@ -132,7 +132,7 @@ const (
 // awaitMove asks the controllers until one belongs to a cluster that passes the check of seen(), and returns what that one
 // has said. It returns an error only if ctx ends. Each address has its own goroutine, because an address that does not answer
 // must not use up the broker's session at the new controllers.
-func (a *apacheControllers) awaitMove(ctx context.Context, seen func() followed, logger *slog.Logger) (raftstore.Peer, error) {
+func (a *apacheControllers) awaitMove(ctx context.Context, seen func() followedPosition, logger *slog.Logger) (raftstore.Peer, error) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -140,7 +140,7 @@ func (a *apacheControllers) awaitMove(ctx context.Context, seen func() followed,
 	found := make(chan raftstore.Peer, len(a.addresses))
 	for _, address := range a.addresses {
 		asking.Go(func() {
-			if peer, ok := a.watch(ctx, address, seen, logger); ok {
+			if peer, ok := a.awaitMoveAt(ctx, address, seen, logger); ok {
 				found <- peer
 			}
 		})
@@ -153,8 +153,8 @@ func (a *apacheControllers) awaitMove(ctx context.Context, seen func() followed,
 	}
 }
 
-// watch is awaitMove for one address. The boolean is false if ctx has ended.
-func (a *apacheControllers) watch(ctx context.Context, address string, seen func() followed, logger *slog.Logger) (raftstore.Peer, bool) {
+// awaitMoveAt is awaitMove for one address. The boolean is false if ctx has ended.
+func (a *apacheControllers) awaitMoveAt(ctx context.Context, address string, seen func() followedPosition, logger *slog.Logger) (raftstore.Peer, bool) {
 	var logged time.Time
 	wasForming := false
 	for {
@@ -163,7 +163,7 @@ func (a *apacheControllers) watch(ctx context.Context, address string, seen func
 			return raftstore.Peer{}, false
 		case <-time.After(moveInterval):
 		}
-		kind, peer, err := a.ask(ctx, address)
+		kind, peer, err := a.probeController(ctx, address)
 		if kind != interbroker.BarnabasController || ctx.Err() != nil {
 			continue
 		}
@@ -200,19 +200,19 @@ type movingStore struct {
 	wg     sync.WaitGroup
 
 	// Written by the goroutine of move, and read by Close after it has ended.
-	cluster *cluster // nil before the change
+	cluster *quorumLinks // nil before the change
 	moved   bool
 }
 
 // start begins to watch the controllers.
-func (m *movingStore) start(s *Server) {
+func (m *movingStore) start(s *Node) {
 	m.Store, m.failed = switchstore.New(m.apache), make(chan error, 2)
-	m.note()
+	m.savePosition()
 	var ctx context.Context
 	ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(func() { m.failAt(ctx, m.apache.Failed()) })
 	m.wg.Go(func() {
-		embedded, err := m.move(ctx, s)
+		embedded, err := m.switchWhenMoved(ctx, s)
 		switch {
 		case err == nil:
 			m.failAt(ctx, embedded.Failed())
@@ -234,22 +234,22 @@ func (m *movingStore) failAt(ctx context.Context, failed <-chan error) {
 // Failed implements store.
 func (m *movingStore) Failed() <-chan error { return m.failed }
 
-// seen returns how far this broker has followed Apache Kafka's log.
-func (m *movingStore) seen() followed {
-	f := followed{clusterID: m.apache.Image().ClusterID()}
+// followedPosition returns how far this broker has followed Apache Kafka's log.
+func (m *movingStore) followedPosition() followedPosition {
+	f := followedPosition{clusterID: m.apache.Image().ClusterID()}
 	f.Epoch, f.End = m.apache.Committed()
 	return f
 }
 
-// note writes the result of seen to the disk. A failure is not fatal: a broker runs on when one of its disks has failed.
-func (m *movingStore) note() {
-	if err := m.seen().write(m.dir); err != nil {
+// savePosition writes the result of seen to the disk. A failure is not fatal: a broker runs on when one of its disks has failed.
+func (m *movingStore) savePosition() {
+	if err := m.followedPosition().write(m.dir); err != nil {
 		m.logger.Warn("Cannot record how far this broker has followed the metadata log", "err", err)
 	}
 }
 
-// move waits until the controllers are replaced, and changes to the embedded store.
-func (m *movingStore) move(ctx context.Context, s *Server) (*raftstore.Store, error) {
+// switchWhenMoved waits until the controllers are replaced, and changes to the embedded store.
+func (m *movingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftstore.Store, error) {
 	peer, err := m.awaitReplacement(ctx)
 	if err != nil {
 		return nil, err
@@ -259,7 +259,7 @@ func (m *movingStore) move(ctx context.Context, s *Server) (*raftstore.Store, er
 		return nil, err
 	}
 	// The image is final now. Check again before anything is on the disk: a controller of Apache Kafka may have sent more.
-	seen := m.seen()
+	seen := m.followedPosition()
 	if err := errors.Join(seen.write(m.dir), seen.check(peer)); err != nil {
 		return nil, err
 	}
@@ -289,13 +289,13 @@ func (m *movingStore) move(ctx context.Context, s *Server) (*raftstore.Store, er
 // awaitReplacement runs awaitMove whenever no controller of Apache Kafka is active. A broker never leaves a working quorum.
 func (m *movingStore) awaitReplacement(ctx context.Context) (raftstore.Peer, error) {
 	for ctx.Err() == nil && m.apache.AwaitNoController(ctx) == nil {
-		m.note()
+		m.savePosition()
 		absent, cancel := context.WithCancel(ctx)
 		m.wg.Go(func() {
 			m.apache.AwaitController(absent)
 			cancel()
 		})
-		peer, err := m.controllers.awaitMove(absent, m.seen, m.logger)
+		peer, err := m.controllers.awaitMove(absent, m.followedPosition, m.logger)
 		cancel()
 		if err == nil {
 			return peer, nil
@@ -310,7 +310,7 @@ func (m *movingStore) Close() error {
 	m.wg.Wait()
 	err := m.Store.Close()
 	if !m.moved {
-		m.note()
+		m.savePosition()
 	}
 	if m.cluster != nil {
 		err = errors.Join(err, m.cluster.close())

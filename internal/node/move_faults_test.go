@@ -43,7 +43,7 @@ func apacheNodes(t *testing.T) (controller, broker *config.Config) {
 func dataDir(c *config.Config) string { return c.Broker().LogDirs[0] }
 
 // importing starts a node with --import, and stops it at the end of the test.
-func importing(t *testing.T, c *config.Config) (*Server, error) {
+func importing(t *testing.T, c *config.Config) (*Node, error) {
 	s, err := Open(t.Context(), Options{Config: c, Import: true})
 	if err == nil {
 		t.Cleanup(func() { s.Close(context.Background()) })
@@ -51,7 +51,7 @@ func importing(t *testing.T, c *config.Config) (*Server, error) {
 	return s, err
 }
 
-func mustImport(t *testing.T, c *config.Config) *Server {
+func mustImport(t *testing.T, c *config.Config) *Node {
 	t.Helper()
 	s, err := importing(t, c)
 	if err != nil {
@@ -84,7 +84,7 @@ func TestStoreOfAnUnfinishedMoveIsDiscarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(left.Close(), followed{clusterID: apacheClusterID}.write(dir)); err != nil {
+	if err := errors.Join(left.Close(), followedPosition{clusterID: apacheClusterID}.write(dir)); err != nil {
 		t.Fatal(err)
 	}
 	mustImport(t, controller)

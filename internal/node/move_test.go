@@ -18,7 +18,7 @@ import (
 )
 
 func TestBrokerFollowsOnlyControllersThatHaveWhatItHasSeen(t *testing.T) {
-	seen := followed{"ours", raftstore.Position{Epoch: 5, End: 100}}
+	seen := followedPosition{"ours", raftstore.Position{Epoch: 5, End: 100}}
 	began := func(epoch int32, end int64) raftstore.Peer {
 		return raftstore.Peer{ClusterID: "ours", InCluster: true, Origin: &raftstore.Position{Epoch: epoch, End: end}}
 	}
@@ -114,8 +114,8 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 	}
 
 	dir, c := dataDir(brokerConfig), brokerConfig
-	seen := followed{apacheClusterID, raftstore.Position{Epoch: old.Epoch, End: old.NextOffset + 1}}
-	secret, err := pepper(dir, false)
+	seen := followedPosition{apacheClusterID, raftstore.Position{Epoch: old.Epoch, End: old.NextOffset + 1}}
+	secret, err := loadOrCreatePepper(dir, false)
 	if err = errors.Join(err, seen.write(dir)); err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 	if _, left := readFollowed(dir); left || !hasStore(dir) || s.Store().Image().Topic("late") == nil {
 		t.Errorf("position left: %v, store: %v, %d topics", left, hasStore(dir), s.Store().Image().TopicCount())
 	}
-	if now, err := pepper(pepperDir(filepath.Join(dir, raftstore.DirName), dir), false); err != nil || !now.Equal(secret) {
+	if now, err := loadOrCreatePepper(pepperDir(filepath.Join(dir, raftstore.DirName), dir), false); err != nil || !now.Equal(secret) {
 		t.Errorf("the salts of unknown users have changed: %v", err)
 	}
 }

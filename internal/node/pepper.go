@@ -19,9 +19,9 @@ import (
 // client that a user does not exist.
 const pepperName = "scram-salts"
 
-// pepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
+// loadOrCreatePepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
 // replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
-func pepper(dir string, durable bool) (auth.Secret, error) {
+func loadOrCreatePepper(dir string, durable bool) (auth.Secret, error) {
 	path := filepath.Join(dir, pepperName)
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode().IsRegular() && info.Size() == sha512.Size {

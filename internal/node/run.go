@@ -19,7 +19,7 @@ import (
 const shutdownTimeout = 5 * time.Minute
 
 // Run runs a node until ctx ends or the node fails.
-func Run(ctx context.Context, o Options, besideBroker func(context.Context, *Server, Options) func()) error {
+func Run(ctx context.Context, o Options, besideBroker func(context.Context, *Node, Options) func()) error {
 	began, c, logger := time.Now(), o.Config, o.Logger
 	LogConfiguration(c, logger)
 	logger.Info(EffectiveConfig(c))

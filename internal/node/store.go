@@ -25,7 +25,7 @@ type store interface {
 }
 
 // embeddedOptions returns the options of an embedded store in dir, apart from its cluster and its first records.
-func (s *Server) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
+func (s *Node) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
 	return raftstore.Options{
 		Dir: dir, NodeID: s.logs.NodeID(), DirectoryID: s.directoryID(),
 		Controller:        decisions,
@@ -40,7 +40,7 @@ func (s *Server) embeddedOptions(b *config.Broker, dir string, decisions control
 }
 
 // openEmbedded opens the embedded store, alone or as one node of a cluster.
-func (s *Server) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
+func (s *Node) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
 	b, dir, logger := c.Broker(), options.Dir, options.Logger
 	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
@@ -101,7 +101,7 @@ func (s *Server) openEmbedded(ctx context.Context, c *config.Config, options raf
 	}
 	s.store = opened
 	if s.cluster != nil {
-		s.cluster.opened(opened)
+		s.cluster.onStoreOpened(opened)
 		if err := finishMove(filepath.Dir(dir), opened); err != nil {
 			return err
 		}

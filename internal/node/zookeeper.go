@@ -82,7 +82,7 @@ func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int
 }
 
 // openZooKeeper opens the store on the ensemble that zookeeper.connect names.
-func (s *Server) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
+func (s *Node) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
 	b := c.Broker()
 	options, err := zooKeeperOptions(c, logger)
 	if err != nil {

@@ -20,7 +20,7 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[stri
 	}
 	resp, err := from.Request(ctx, req)
 	if err != nil {
-		return nil, failed(err, "cannot read settings")
+		return nil, wrapError(err, "cannot read settings")
 	}
 	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	if err := ConfigsError(resources); err != nil {
@@ -37,16 +37,16 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[stri
 	return out, nil
 }
 
-// drained returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
+// drainedBrokers returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
 // not authorized or the broker is Apache Kafka.
-func (c *Cluster) drained(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
+func (c *Cluster) drainedBrokers(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey}
 	req.Resources = append(req.Resources, r)
 	answer, err := newest.Request(ctx, req)
 	if err != nil {
-		return nil, false, failed(err, "cannot read which brokers are drained")
+		return nil, false, wrapError(err, "cannot read which brokers are drained")
 	}
 	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
 	for _, r := range resources {

@@ -26,8 +26,8 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// failed wraps err in an Error. The format describes what was attempted. It returns nil if err is nil.
-func failed(err error, format string, args ...any) error {
+// wrapError wraps err in an Error. The format describes what was attempted. It returns nil if err is nil.
+func wrapError(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}

@@ -65,7 +65,7 @@ func ListGroups(ctx context.Context, client Client, states, types []string) (lis
 			err = kerr.ErrorForCode(shard.Resp.(*kmsg.ListGroupsResponse).ErrorCode)
 		}
 		if err != nil {
-			errs = append(errs, failed(err, "cannot list groups%s", ofBroker(shard.Meta.NodeID)))
+			errs = append(errs, wrapError(err, "cannot list groups%s", ofBroker(shard.Meta.NodeID)))
 			continue
 		}
 		for _, g := range shard.Resp.(*kmsg.ListGroupsResponse).Groups {
@@ -106,7 +106,7 @@ func DescribeGroup(ctx context.Context, client Client, id string) (*Group, error
 // orError returns g if err is nil, and otherwise the error of DescribeGroup.
 func (g *Group) orError(err error) (*Group, error) {
 	if err != nil {
-		return nil, failed(err, "cannot describe group %s", g.ID)
+		return nil, wrapError(err, "cannot describe group %s", g.ID)
 	}
 	return g, nil
 }

@@ -125,7 +125,7 @@ func (groups offsetsByGroup) setErr(id string, err error) *GroupOffsets {
 	if g == nil {
 		return nil
 	}
-	if g.Err = failed(err, "cannot read the offsets of group %s", id); g.Err != nil {
+	if g.Err = wrapError(err, "cannot read the offsets of group %s", id); g.Err != nil {
 		return nil
 	}
 	return g
@@ -225,5 +225,5 @@ func ReadLag(ctx context.Context, client Client, groups ...*GroupOffsets) error 
 			p.setLag(starts[p.TopicPartition], ends[p.TopicPartition])
 		}
 	}
-	return ends.unreachable()
+	return ends.unreachableError()
 }

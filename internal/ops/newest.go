@@ -25,7 +25,7 @@ func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, err
 		return allTopics(ctx, c.client)
 	}
 	if err != nil {
-		return nil, failed(err, "cannot read the state of the metadata quorum")
+		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
 	_, newest, err := c.brokers(ctx, quorum)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *Cluster) brokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.R
 		req.EndpointType = 1
 		resp, err := newest.Request(ctx, req)
 		if err != nil {
-			return nil, nil, failed(err, "cannot list brokers")
+			return nil, nil, wrapError(err, "cannot list brokers")
 		}
 		list := resp.(*kmsg.DescribeClusterResponse)
 		if err := Refused(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
@@ -129,12 +129,12 @@ func brokersOf(list []kmsg.DescribeClusterResponseBroker, versions map[int32]int
 func allTopics(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse, error) {
 	resp, err := from.Request(ctx, kmsg.NewPtrMetadataRequest())
 	if err != nil {
-		return nil, failed(err, "cannot list topics")
+		return nil, wrapError(err, "cannot list topics")
 	}
 	m := resp.(*kmsg.MetadataResponse)
 	for _, t := range m.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil || t.Topic == nil {
-			return nil, failed(cmp.Or(err, errNoAnswer), "cannot read a topic")
+			return nil, wrapError(cmp.Or(err, errNoAnswer), "cannot read a topic")
 		}
 	}
 	return m, nil

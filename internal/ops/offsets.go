@@ -73,8 +73,8 @@ func ListOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	return listed
 }
 
-// unreachable returns one of the errors if no broker has answered for any partition, and nil otherwise.
-func (l ListedOffsets) unreachable() (err error) {
+// unreachableError returns one of the errors if no broker has answered for any partition, and nil otherwise.
+func (l ListedOffsets) unreachableError() (err error) {
 	for _, o := range l {
 		if o.Err == nil || errors.As(o.Err, new(*kerr.Error)) {
 			return nil
@@ -93,12 +93,12 @@ func compareNames(a, b protocol.TopicPartition) int {
 func PartitionsOf(ctx context.Context, client Client, topics []string) ([]protocol.TopicPartition, error) {
 	described, err := describeTopics(ctx, client, topics)
 	if err != nil {
-		return nil, failed(err, "cannot list topics")
+		return nil, wrapError(err, "cannot list topics")
 	}
 	var all []protocol.TopicPartition
 	for _, t := range described {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return nil, failed(err, "cannot read topic %s", orEmpty(t.Topic))
+			return nil, wrapError(err, "cannot read topic %s", orEmpty(t.Topic))
 		}
 		for _, p := range t.Partitions {
 			all = append(all, protocol.TopicPartition{Topic: orEmpty(t.Topic), Partition: p.Partition})

@@ -54,7 +54,7 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 		}
 		resp, err := request[*kmsg.AlterPartitionAssignmentsResponse](ctx, c.client, req)
 		if err != nil {
-			return failed(err, "cannot reassign partitions")
+			return wrapError(err, "cannot reassign partitions")
 		}
 		if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
 			return err
@@ -68,11 +68,11 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 	return errors.Join(errs...)
 }
 
-// ongoing holds the original and the target replicas of a partition that is being reassigned.
-type ongoing struct{ origin, target []int32 }
+// ongoingMove holds the original and the target replicas of a partition that is being reassigned.
+type ongoingMove struct{ origin, target []int32 }
 
 // reassignments returns the partitions that are being reassigned.
-func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoing, error) {
+func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoingMove, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.TimeoutMillis = c.timeoutMs
 	answer, err := newest.Request(ctx, req)
@@ -83,10 +83,10 @@ func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, err
 	}
-	targets := map[protocol.TopicPartition]ongoing{}
+	targets := map[protocol.TopicPartition]ongoingMove{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoing{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
+			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingMove{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
 		}
 	}
 	return targets, nil
@@ -113,7 +113,7 @@ func (c *Cluster) Elect(ctx context.Context, kind int8, partitions []protocol.To
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil {
-			return failed(err, "cannot elect leaders")
+			return wrapError(err, "cannot elect leaders")
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {

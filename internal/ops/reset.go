@@ -74,7 +74,7 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 		p := current.Find(name)
 		p.Start = starts[name].Offset
 		p.End = ends[name].Offset
-		change, err := r.change(p, atTime[name].Offset)
+		change, err := r.newOffset(p, atTime[name].Offset)
 		if err != nil {
 			return nil, err
 		}
@@ -83,8 +83,8 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 	return changes, nil
 }
 
-// change computes the new offset of one partition. atTime is the leader's answer for r.Time. It does no I/O.
-func (r *Reset) change(p Position, atTime int64) (OffsetChange, error) {
+// newOffset computes the new offset of one partition. atTime is the leader's answer for r.Time. It does no I/O.
+func (r *Reset) newOffset(p Position, atTime int64) (OffsetChange, error) {
 	c := OffsetChange{Topic: p.Topic, Partition: p.Partition, From: p.Committed}
 	if p.Committed < 0 && p.Err != nil && (r.Method == ToCurrent || r.Method == ShiftBy) {
 		return c, &Error{Op: "cannot read the committed offset in " + p.String(), Err: p.Err, Topic: p.Topic}
@@ -138,7 +138,7 @@ func CommitOffsets(ctx context.Context, client Client, group string, changes []O
 	// Since version 10, requests and responses name topics by id. The request gets both, for any version.
 	topics, err := describeTopics(ctx, client, slices.Sorted(maps.Keys(byTopic)))
 	if err != nil {
-		return failed(err, "cannot commit offsets of group %s", group)
+		return wrapError(err, "cannot commit offsets of group %s", group)
 	}
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = group
@@ -157,7 +157,7 @@ func CommitOffsets(ctx context.Context, client Client, group string, changes []O
 	if len(req.Topics) > 0 {
 		resp, _, err := requestOneShard[*kmsg.OffsetCommitResponse](ctx, client, req)
 		if err != nil {
-			return failed(err, "cannot commit offsets of group %s", group)
+			return wrapError(err, "cannot commit offsets of group %s", group)
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {

@@ -30,7 +30,7 @@ func TestResetStaysInsideTheLog(t *testing.T) {
 		{name: "all records are older", reset: Reset{Method: ToTime}, atTime: -1, want: 20},
 		{name: "listed", reset: Reset{Method: ToListed, Offsets: map[protocol.TopicPartition]int64{name: 11}}, want: 11},
 	} {
-		c, err := tt.reset.change(Position{TopicPartition: name, Committed: tt.committed, Start: 10, End: 20}, tt.atTime)
+		c, err := tt.reset.newOffset(Position{TopicPartition: name, Committed: tt.committed, Start: 10, End: 20}, tt.atTime)
 		if err != nil || c.From != tt.committed || c.Offset != tt.want || (c.Note != "") != tt.hasNote {
 			t.Errorf("%s: %+v, %v", tt.name, c, err)
 		}
@@ -41,7 +41,7 @@ func TestResetStaysInsideTheLog(t *testing.T) {
 func TestResetNeedsTheOffsetThatItKeepsOrShifts(t *testing.T) {
 	p := Position{Committed: -1, End: 20, Err: kerr.UnstableOffsetCommit}
 	for _, method := range []ResetMethod{ToCurrent, ShiftBy} {
-		if c, err := (&Reset{Method: method}).change(p, -1); !errors.Is(err, p.Err) {
+		if c, err := (&Reset{Method: method}).newOffset(p, -1); !errors.Is(err, p.Err) {
 			t.Errorf("method %d: %+v, %v", method, c, err)
 		}
 	}

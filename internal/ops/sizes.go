@@ -52,7 +52,7 @@ func (c *Cluster) ReplicaSizes(ctx context.Context) (sizes map[protocol.TopicPar
 		}
 		resp := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, nil, failed(err, "cannot read log directories")
+			return nil, nil, wrapError(err, "cannot read log directories")
 		}
 		for _, dir := range resp.Dirs {
 			if dir.ErrorCode == 0 && dir.UsableBytes >= 0 {

@@ -108,7 +108,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	s := &State{}
 	var err error
 	if s.Quorum, err = c.quorum(ctx); err != nil {
-		return nil, failed(err, "cannot read the state of the metadata quorum")
+		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
 	var newest kmsg.Requestor
 	if s.Brokers, newest, err = c.brokers(ctx, s.Quorum); err != nil {
@@ -118,7 +118,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
 		return nil, err
 	}
-	if s.Drained, s.DrainedKnown, err = c.drained(ctx, newest); err != nil {
+	if s.Drained, s.DrainedKnown, err = c.drainedBrokers(ctx, newest); err != nil {
 		return nil, err
 	}
 	for i := range s.Partitions {
@@ -142,8 +142,8 @@ func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
 		names[i] = s.Partitions[i].Name()
 	}
 	offsets := ListOffsets(ctx, c.client, names, LatestOffset)
-	if err := offsets.unreachable(); err != nil {
-		return failed(err, "cannot list offsets")
+	if err := offsets.unreachableError(); err != nil {
+		return wrapError(err, "cannot list offsets")
 	}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
@@ -155,7 +155,7 @@ func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
 // quorum returns the state of the metadata quorum, or nil if the cluster does not support DescribeQuorum.
 func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	if served, err := c.serves(ctx, req.Key()); err != nil || !served {
+	if served, err := c.servesAPI(ctx, req.Key()); err != nil || !served {
 		return nil, err
 	}
 	topic := kmsg.NewDescribeQuorumRequestTopic()
@@ -194,8 +194,8 @@ func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 	return q, nil
 }
 
-// serves reports whether the cluster supports the API with the given key.
-func (c *Cluster) serves(ctx context.Context, key int16) (bool, error) {
+// servesAPI reports whether the cluster supports the API with the given key.
+func (c *Cluster) servesAPI(ctx context.Context, key int16) (bool, error) {
 	resp, err := request[*kmsg.ApiVersionsResponse](ctx, c.client, APIVersionsRequest())
 	if err != nil {
 		return false, err
@@ -217,7 +217,7 @@ func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (cluste
 	// permanently.
 	targets, err := c.reassignments(ctx, newest)
 	if err != nil {
-		return "", nil, failed(err, "cannot list reassignments")
+		return "", nil, wrapError(err, "cannot list reassignments")
 	}
 	m, err := allTopics(ctx, newest)
 	if err != nil {
@@ -236,7 +236,7 @@ func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (cluste
 	}
 	later, err := c.reassignments(ctx, newest)
 	if err != nil {
-		return "", nil, failed(err, "cannot list reassignments")
+		return "", nil, wrapError(err, "cannot list reassignments")
 	}
 	maps.Copy(targets, later)
 	for _, t := range m.Topics {

@@ -13,15 +13,15 @@ import (
 	"syscall"
 )
 
-// Become switches a process that runs as root to the user that owns dir, which is the user that runs the broker. There are
+// SwitchToOwner switches a process that runs as root to the user that owns dir, which is the user that runs the broker. There are
 // two reasons. First, the broker must be able to read the files that the process writes. Second, the directory's owner could
 // replace a file in it with a link to one of root's files, and a process running as root would then overwrite that file or
 // change its owner.
 //
-// If the directory belongs to root, Become uses the owner of the nearest parent directory or link that does not belong to
+// If the directory belongs to root, SwitchToOwner uses the owner of the nearest parent directory or link that does not belong to
 // root, because that user could replace everything below it. If root owns all of them, nothing changes. The change of user
 // cannot be undone.
-func Become(dir string) error {
+func SwitchToOwner(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -42,7 +42,7 @@ func Become(dir string) error {
 			return err
 		}
 		if uid := uidOf(info); uid != 0 {
-			return become(uid, int(info.Sys().(*syscall.Stat_t).Gid))
+			return switchToUser(uid, int(info.Sys().(*syscall.Stat_t).Gid))
 		}
 	}
 	return nil
@@ -66,7 +66,7 @@ func withParents(path string) (all []string) {
 
 func uidOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }
 
-func become(uid, gid int) error {
+func switchToUser(uid, gid int) error {
 	groups := []int{gid}
 	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil { // key stores may be readable only through one of the user's groups
 		ids, _ := u.GroupIds()

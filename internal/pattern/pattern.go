@@ -41,7 +41,7 @@ func Compile(expression string) (*Pattern, error) {
 // Package regexp does the same but does not report the cost, and a short expression can take a million steps per string.
 type Matcher struct {
 	prog      *syntax.Prog
-	now, next states
+	now, next stateSet
 	stack     []uint32
 }
 
@@ -56,7 +56,7 @@ func (p *Pattern) NewMatcher() *Matcher {
 func (m *Matcher) Match(s string, steps *int) bool {
 	after, size := runeAt(s, 0)
 	m.now.clear()
-	m.enter(&m.now, uint32(m.prog.Start), syntax.EmptyOpContext(-1, after), steps)
+	m.addState(&m.now, uint32(m.prog.Start), syntax.EmptyOpContext(-1, after), steps)
 	for at := 0; at < len(s) && len(m.now.list) > 0 && *steps >= 0; {
 		r := after
 		at += size
@@ -65,8 +65,8 @@ func (m *Matcher) Match(s string, steps *int) bool {
 		context := syntax.EmptyOpContext(r, after)
 		for _, pc := range m.now.list {
 			*steps--
-			if i := &m.prog.Inst[pc]; consumes(i, r) {
-				m.enter(&m.next, i.Out, context, steps)
+			if i := &m.prog.Inst[pc]; consumesRune(i, r) {
+				m.addState(&m.next, i.Out, context, steps)
 			}
 		}
 		m.now, m.next = m.next, m.now
@@ -82,7 +82,7 @@ func runeAt(s string, at int) (r rune, size int) {
 	return utf8.DecodeRuneInString(s[at:])
 }
 
-func consumes(i *syntax.Inst, r rune) bool {
+func consumesRune(i *syntax.Inst, r rune) bool {
 	switch i.Op {
 	case syntax.InstRune, syntax.InstRune1:
 		return i.MatchRune(r)
@@ -94,8 +94,8 @@ func consumes(i *syntax.Inst, r rune) bool {
 	return false
 }
 
-// enter adds a state to the set, together with all states that can be reached from it without consuming a character.
-func (m *Matcher) enter(to *states, pc uint32, context syntax.EmptyOp, steps *int) {
+// addState adds a state to the set, together with all states that can be reached from it without consuming a character.
+func (m *Matcher) addState(to *stateSet, pc uint32, context syntax.EmptyOp, steps *int) {
 	m.stack = append(m.stack[:0], pc)
 	for len(m.stack) > 0 && *steps >= 0 {
 		pc := m.stack[len(m.stack)-1]
@@ -119,19 +119,19 @@ func (m *Matcher) enter(to *states, pc uint32, context syntax.EmptyOp, steps *in
 	}
 }
 
-// states is a sparse set of instructions, which can be cleared in constant time. If instruction pc is in the set, place[pc]
+// stateSet is a sparse set of instructions, which can be cleared in constant time. If instruction pc is in the set, place[pc]
 // is its index in list.
-type states struct {
+type stateSet struct {
 	list    []uint32
 	place   []uint32
 	matched bool
 }
 
-func newStates(instructions int) states { return states{place: make([]uint32, instructions)} }
+func newStates(instructions int) stateSet { return stateSet{place: make([]uint32, instructions)} }
 
-func (s *states) clear() { s.list, s.matched = s.list[:0], false }
+func (s *stateSet) clear() { s.list, s.matched = s.list[:0], false }
 
-func (s *states) add(pc uint32) bool {
+func (s *stateSet) add(pc uint32) bool {
 	if at := s.place[pc]; int(at) < len(s.list) && s.list[at] == pc {
 		return false
 	}

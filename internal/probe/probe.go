@@ -69,19 +69,19 @@ const answerMaxBytes = 1 << 20
 // Ask probes the address, first without TLS and then with it. It returns an error only if it cannot connect or ctx ends.
 func Ask(ctx context.Context, address string) (Result, error) {
 	var r Result
-	if err := attempt(ctx, address, false, &r); err != nil || r.Kafka {
+	if err := probeOnce(ctx, address, false, &r); err != nil || r.Kafka {
 		return r, err
 	}
-	err := attempt(ctx, address, true, &r)
+	err := probeOnce(ctx, address, true, &r)
 	return r, err
 }
 
 // patience limits one attempt, because a server for another protocol may never answer.
 const patience = 3 * time.Second
 
-// attempt connects once and records its findings in r. It returns an error only if it cannot connect; a failed handshake or
+// probeOnce connects once and records its findings in r. It returns an error only if it cannot connect; a failed handshake or
 // request is not an error.
-func attempt(ctx context.Context, address string, useTLS bool, r *Result) error {
+func probeOnce(ctx context.Context, address string, useTLS bool, r *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -111,19 +111,19 @@ func attempt(ctx context.Context, address string, useTLS bool, r *Result) error 
 		r.TLS = true
 		c = t
 	}
-	if err := r.converse(c); err != nil && r.ClientCertAsked {
+	if err := r.askVersionsAndMechanisms(c); err != nil && r.ClientCertAsked {
 		var op *net.OpError
 		r.ClientCertIsRequired = errors.As(err, &op) && op.Op == "remote error" // in TLS 1.3 the alert comes after the handshake
 	}
 	return nil
 }
 
-// converse sends ApiVersions, and then a SaslHandshake for a mechanism that does not exist. A SASL listener responds with
+// askVersionsAndMechanisms sends ApiVersions, and then a SaslHandshake for a mechanism that does not exist. A SASL listener responds with
 // the list of its mechanisms; any other listener responds with a different error.
-func (r *Result) converse(c net.Conn) error {
+func (r *Result) askVersionsAndMechanisms(c net.Conn) error {
 	in := bufio.NewReader(c)
 	var versions kmsg.ApiVersionsResponse
-	if err := ask(c, in, kmsg.NewPtrApiVersionsRequest(), &versions); err != nil {
+	if err := roundTrip(c, in, kmsg.NewPtrApiVersionsRequest(), &versions); err != nil {
 		return err
 	}
 	if versions.ErrorCode != 0 {
@@ -131,7 +131,7 @@ func (r *Result) converse(c net.Conn) error {
 	}
 	r.Kafka = true
 	var handshake kmsg.SASLHandshakeResponse
-	if err := ask(c, in, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PROBE"}, &handshake); err != nil {
+	if err := roundTrip(c, in, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PROBE"}, &handshake); err != nil {
 		return err
 	}
 	if handshake.ErrorCode == kerr.UnsupportedSaslMechanism.Code {
@@ -140,8 +140,8 @@ func (r *Result) converse(c net.Conn) error {
 	return nil
 }
 
-// ask sends a request and reads the answer.
-func ask(out io.Writer, in io.Reader, req kmsg.Request, resp kmsg.Response) error {
+// roundTrip sends a request and reads the answer.
+func roundTrip(out io.Writer, in io.Reader, req kmsg.Request, resp kmsg.Response) error {
 	const correlationID = 1
 	if _, err := out.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("barnabas-probe")).AppendRequest(nil, req, correlationID)); err != nil {
 		return err

@@ -49,7 +49,7 @@ func Append(dst []byte, family Family, kind int16, key bool, version int16, b []
 	}
 	r := protocol.NewReader(b)
 	w := writer{version: version, flexible: version >= m.Flexible}
-	out := w.fields(dst, &r, m.Fields)
+	out := w.writeStruct(dst, &r, m.Fields)
 	if w.err == nil {
 		w.err = r.Err()
 	}
@@ -81,12 +81,12 @@ type writer struct {
 	fromConsumers bool
 }
 
-// fields writes a struct. Tagged fields are written in the order of the definition, not in the order on the wire.
-func (w *writer) fields(dst []byte, r *protocol.Reader, fields []schema.Field) []byte {
+// writeStruct writes a struct. Tagged fields are written in the order of the definition, not in the order on the wire.
+func (w *writer) writeStruct(dst []byte, r *protocol.Reader, fields []schema.Field) []byte {
 	texts := make([][]byte, len(fields))
 	for i := range fields {
 		if f := &fields[i]; f.Versions.Contain(w.version) && !f.Tagged.Contain(w.version) {
-			texts[i] = w.field(r, f)
+			texts[i] = w.writeField(r, f)
 		}
 	}
 	if w.flexible {
@@ -94,7 +94,7 @@ func (w *writer) fields(dst []byte, r *protocol.Reader, fields []schema.Field) [
 			tag, value := r.Tag()
 			for i := range fields {
 				if f := &fields[i]; f.Tagged.Contain(w.version) && uint32(f.Tag) == tag {
-					texts[i] = w.field(&value, f)
+					texts[i] = w.writeField(&value, f)
 				}
 			}
 			if w.err == nil {
@@ -119,7 +119,7 @@ func (w *writer) fields(dst []byte, r *protocol.Reader, fields []schema.Field) [
 	return append(dst, '}')
 }
 
-func (w *writer) field(r *protocol.Reader, f *schema.Field) []byte {
+func (w *writer) writeField(r *protocol.Reader, f *schema.Field) []byte {
 	nullable := f.Nullable.Contain(w.version)
 	if !f.Array {
 		return w.value(nil, r, f, nullable)
@@ -165,7 +165,7 @@ func (w *writer) value(dst []byte, r *protocol.Reader, f *schema.Field, nullable
 		if nullable && r.Int8() < 0 {
 			return append(dst, "null"...)
 		}
-		return w.fields(dst, r, f.Fields)
+		return w.writeStruct(dst, r, f.Fields)
 	case schema.String:
 		s := r.NullableString(w.flexible)
 		if s == nil {

@@ -72,7 +72,7 @@ func Read(ctx context.Context, client *kgo.Client, ranges []Range, options ReadO
 		}
 	}
 	for progressed := time.Now(); len(r.unread) > 0; {
-		moved, err := r.round(ctx)
+		moved, err := r.fetchOnce(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -100,8 +100,8 @@ type cursor struct {
 
 func (c *cursor) failure(err error) error { return &ReadError{c.Topic, c.Partition, err} }
 
-// retry notes an error that may pass, and returns nil. It returns any other error.
-func (c *cursor) retry(err error) error {
+// noteRetriable notes an error that may pass, and returns nil. It returns any other error.
+func (c *cursor) noteRetriable(err error) error {
 	if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable && code != kerr.FencedLeaderEpoch {
 		return c.failure(err)
 	}
@@ -118,8 +118,8 @@ type reader struct {
 	unread  []*cursor
 }
 
-// round sends one fetch to each leader, and reports whether any partition has advanced.
-func (r *reader) round(ctx context.Context) (moved bool, err error) {
+// fetchOnce sends one fetch to each leader, and reports whether any partition has advanced.
+func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, r.options.Timeout)
 	defer cancel()
 	if err := r.findLeaders(limited); err != nil {
@@ -171,7 +171,7 @@ func (r *reader) findLeaders(ctx context.Context) error {
 		if p, ok := topic.Partitions[c.Partition]; ok && p.Leader >= 0 {
 			c.leader = p.Leader
 			c.topicID = cmp.Or(c.topicID, topic.ID)
-		} else if err := c.retry(cmp.Or(err, topic.Err, error(kerr.LeaderNotAvailable))); err != nil {
+		} else if err := c.noteRetriable(cmp.Or(err, topic.Err, error(kerr.LeaderNotAvailable))); err != nil {
 			return err
 		}
 	}
@@ -227,9 +227,9 @@ func (r *reader) takeResponse(cursors []*cursor, resp *kmsg.FetchResponse, err e
 		var fatal error
 		switch {
 		case err != nil || p == nil:
-			fatal = c.retry(err)
+			fatal = c.noteRetriable(err)
 		case p.ErrorCode != 0:
-			fatal = c.retry(kerr.ErrorForCode(p.ErrorCode))
+			fatal = c.noteRetriable(kerr.ErrorForCode(p.ErrorCode))
 		case p.DivergingEpoch.EndOffset >= 0:
 			fatal = c.failure(errTruncated)
 		case len(p.RecordBatches) > 0:

@@ -39,11 +39,11 @@ type Answer struct {
 	Listeners []Listener
 	Bytes     int64 // total size of the broker's replicas; -1 if not requested or not permitted
 	Refusals  []Refusal
-	Census    *Census
+	Census    *TopicCounts
 	Found     []string // names of the topics that Question.Search found
 
 	Interval   time.Duration // time between two consecutive samples of a curve
-	Curves     map[Figure]Curve
+	Curves     map[Metric]Series
 	Partitions []PartitionLag   // omits partitions that have had no lag
 	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
 	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
@@ -68,7 +68,7 @@ type Certificate struct {
 // PartitionLag is the lag of a group in one partition.
 type PartitionLag struct {
 	protocol.TopicPartition
-	Curve Curve
+	Curve Series
 }
 
 var errQuestion = protocol.Errorf(protocol.ErrInvalidRequest, "the query cannot be parsed")
@@ -79,18 +79,18 @@ func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) 
 	if len(question) > maxQuestionBytes || json.Unmarshal(question, &q) != nil {
 		return nil, errQuestion
 	}
-	r.Begin()
+	r.EnableHistory()
 	a := &Answer{Bytes: -1, Interval: r.opts.Interval}
-	if who.Sees(acl.Describe, acl.Cluster()) {
+	if who.MayQuietly(acl.Describe, acl.Cluster()) {
 		r.describe(a, &q, who)
 	}
 	if q.Census {
-		a.Census = census(r.opts.Context.Image(), who.Sees)
+		a.Census = countTopics(r.opts.Context.Image(), who.MayQuietly)
 	}
 	if q.Search != nil {
-		a.Found = q.Search.find(r.opts.Context.Image(), who.Sees)
+		a.Found = q.Search.find(r.opts.Context.Image(), who.MayQuietly)
 	}
-	r.history.answer(a, &q, who.Sees)
+	r.history.addToAnswer(a, &q, who.MayQuietly)
 	return json.Marshal(a)
 }
 
@@ -110,7 +110,7 @@ func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
 	}
 	x := r.opts.Context
 	for _, f := range r.refusals.all(time.Now()) {
-		if !who.Sees(acl.Describe, f.Resource) {
+		if !who.MayQuietly(acl.Describe, f.Resource) {
 			continue
 		}
 		switch d := x.Access.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
@@ -125,18 +125,18 @@ func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
 	}
 }
 
-// rights reports whether the requesting user may perform an operation on a resource.
-type rights func(acl.Operation, acl.Resource) bool
+// accessCheck reports whether the requesting user may perform an operation on a resource.
+type accessCheck func(acl.Operation, acl.Resource) bool
 
-func (may rights) show(k key) bool {
+func (may accessCheck) show(k key) bool {
 	if k.topic == "" {
 		return may(acl.Describe, acl.Cluster())
 	}
 	return may(acl.Describe, acl.Topic(k.topic)) && (k.figure != Lag || may(acl.Describe, acl.Group(k.group)))
 }
 
-// answer adds the curves and rates that a question asks for.
-func (h *history) answer(a *Answer, q *Question, may rights) {
+// addToAnswer adds the curves and rates that a question asks for.
+func (h *history) addToAnswer(a *Answer, q *Question, may accessCheck) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.count == 0 {
@@ -149,24 +149,24 @@ func (h *history) answer(a *Answer, q *Question, may rights) {
 			a.Rates[topic] = s.values[(h.count-1)%Samples].value()
 		}
 	}
-	var wanted []Figure
+	var wanted []Metric
 	var matches func(key) bool
 	switch {
 	case q.Totals:
-		wanted, matches = []Figure{BytesIn, BytesOut, RecordsIn, Lag, UnderReplicated}, func(key) bool { return true }
+		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn, Lag, UnderReplicated}, func(key) bool { return true }
 		if may(acl.Describe, acl.Cluster()) {
 			wanted = append(wanted, DiskUsed)
 		}
 	case q.Topic != "":
-		wanted, matches = []Figure{BytesIn, BytesOut, RecordsIn}, func(k key) bool { return k.topic == q.Topic }
+		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn}, func(k key) bool { return k.topic == q.Topic }
 	case q.Group != "":
-		wanted, matches = []Figure{Lag}, func(k key) bool { return k.group == q.Group }
+		wanted, matches = []Metric{Lag}, func(k key) bool { return k.group == q.Group }
 		a.Partitions = h.partitionsLocked(q.Group, may)
 	default:
 		a.Incomplete = h.series[key{figure: RecordsIn}] != nil
 		return
 	}
-	a.Curves = map[Figure]Curve{}
+	a.Curves = map[Metric]Series{}
 	for _, f := range wanted {
 		a.Curves[f] = h.curveLocked()
 		if rest := (key{figure: f}); f != DiskUsed && h.series[rest] != nil && !(q.Totals && may.show(rest)) {
@@ -181,14 +181,14 @@ func (h *history) answer(a *Answer, q *Question, may rights) {
 }
 
 // partitionsLocked returns a group's lag curves for up to MaxPartitions partitions, those with the highest current lag.
-func (h *history) partitionsLocked(group string, may rights) (all []PartitionLag) {
+func (h *history) partitionsLocked(group string, may accessCheck) (all []PartitionLag) {
 	var keys []key
 	for k := range h.series {
 		if k.group == group && may.show(k) {
 			keys = append(keys, k)
 		}
 	}
-	newest := func(k key) small { return h.series[k].values[(h.count-1)%Samples] }
+	newest := func(k key) float16 { return h.series[k].values[(h.count-1)%Samples] }
 	slices.SortFunc(keys, func(a, b key) int {
 		return cmp.Or(cmp.Compare(newest(b), newest(a)), strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})

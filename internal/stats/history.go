@@ -22,12 +22,12 @@ const (
 	MaxBytes = 10 << 20
 )
 
-// Figure identifies one of the metrics that are sampled.
-type Figure uint8
+// Metric identifies one of the metrics that are sampled.
+type Metric uint8
 
 // The metrics that are recorded. Rates are per minute, so that those of slow topics do not round to zero.
 const (
-	BytesIn         Figure = iota // bytes written to a topic per minute
+	BytesIn         Metric = iota // bytes written to a topic per minute
 	BytesOut                      // bytes read from a topic per minute
 	RecordsIn                     // records written to a topic per minute
 	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
@@ -39,7 +39,7 @@ const (
 // key identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
 // series that the history had no room for.
 type key struct {
-	figure       Figure
+	figure       Metric
 	partition    int32 // set only if figure is Lag
 	group, topic string
 }
@@ -50,43 +50,43 @@ type reading struct {
 	value int64 // negative if unknown; the previous value is then repeated
 }
 
-// series is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
-type series struct {
-	values [Samples]small
+// seriesBuffer is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
+type seriesBuffer struct {
+	values [Samples]float16
 	used   int // number of the last sample whose value was above zero
 }
 
-// small is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
+// float16 is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
 // numbers, up to 2^42, are rounded down by at most 0.1 %.
-type small uint16
+type float16 uint16
 
-func smallOf(n int64) small {
+func smallOf(n int64) float16 {
 	n = min(n, 1<<42-1)
 	shift := max(0, bits.Len64(uint64(n))-11)
-	return small(int64(shift)<<11 | n>>shift)
+	return float16(int64(shift)<<11 | n>>shift)
 }
 
-func (s small) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
+func (s float16) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
 
 // history holds the most recent samples of every series. A series exists only while one of its values is above zero, so
 // topics without traffic and groups without lag cost nothing.
 type history struct {
 	mu     sync.RWMutex
-	series map[key]*series
-	count  int                  // samples taken so far
-	lags   limit.Places[string] // counts and limits the lag series of each group
-	topics limit.Places[string] // counts and limits the other series of each topic
+	series map[key]*seriesBuffer
+	count  int                     // samples taken so far
+	lags   limit.FairShare[string] // counts and limits the lag series of each group
+	topics limit.FairShare[string] // counts and limits the other series of each topic
 }
 
 func newHistory() *history {
-	h := &history{series: map[key]*series{}}
-	h.lags.Most, h.topics.Most = lagSeries, topicSeries
+	h := &history{series: map[key]*seriesBuffer{}}
+	h.lags.Max, h.topics.Max = lagSeries, topicSeries
 	return h
 }
 
 // placesOf returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
 // must have a topic.
-func (h *history) placesOf(k key) (*limit.Places[string], string) {
+func (h *history) placesOf(k key) (*limit.FairShare[string], string) {
 	if k.figure == Lag {
 		return &h.lags, k.group
 	}
@@ -113,7 +113,7 @@ func (h *history) add(sample []reading) {
 		}
 	}
 	for f, sum := range rest {
-		h.putLocked(reading{key{figure: Figure(f)}, sum})
+		h.putLocked(reading{key{figure: Metric(f)}, sum})
 	}
 	h.count++
 }
@@ -131,21 +131,21 @@ func (h *history) putLocked(r reading) bool {
 		if table, owner := h.placesOf(r.key); r.topic != "" && (len(r.group) > maxNameBytes || !table.Take(owner)) {
 			return false
 		}
-		s = new(series)
+		s = new(seriesBuffer)
 		h.series[r.key] = s
 	}
 	s.values[h.count%Samples], s.used = smallOf(r.value), h.count
 	return true
 }
 
-// Curve holds the most recent samples of one metric, newest first.
-type Curve []int64
+// Series holds the most recent samples of one metric, newest first.
+type Series []int64
 
 // curveLocked returns a curve that has one zero for each sample in the history.
-func (h *history) curveLocked() Curve { return make(Curve, min(h.count, Samples)) }
+func (h *history) curveLocked() Series { return make(Series, min(h.count, Samples)) }
 
 // sumLocked adds the values of a series to a curve, which may be shorter than the history.
-func (h *history) sumLocked(c Curve, s *series) {
+func (h *history) sumLocked(c Series, s *seriesBuffer) {
 	at := h.count % Samples
 	for age := range c {
 		if at--; at < 0 {

@@ -31,7 +31,7 @@ type Options struct {
 type Recorder struct {
 	opts     Options
 	history  *history
-	refusals refusals
+	refusals refusalLog
 
 	wanted chan struct{} // closed by Begin
 	begin  sync.Once
@@ -45,9 +45,9 @@ func New(o Options) *Recorder {
 	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
 }
 
-// Begin turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first call
+// EnableHistory turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first call
 // of Answer does, so a cluster without a console does no sampling.
-func (r *Recorder) Begin() { r.begin.Do(func() { close(r.wanted) }) }
+func (r *Recorder) EnableHistory() { r.begin.Do(func() { close(r.wanted) }) }
 
 // Start starts the goroutine that takes samples. The broker must already be serving requests.
 func (r *Recorder) Start(ctx context.Context) {
@@ -87,15 +87,15 @@ func (r *Recorder) run(ctx context.Context) (err error) {
 	}
 }
 
-// counters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.
-type counters [RecordsIn + 1]int64
+// trafficCounters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.
+type trafficCounters [RecordsIn + 1]int64
 
 // traffic returns the counters of the topics that have had traffic.
-func (r *Recorder) traffic() map[string]counters {
-	all := map[string]counters{}
+func (r *Recorder) traffic() map[string]trafficCounters {
+	all := map[string]trafficCounters{}
 	for p := range r.opts.Context.Replicas.All() {
 		t := p.Traffic // shared by all replicas of the topic
-		if c := (counters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (counters{}) {
+		if c := (trafficCounters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (trafficCounters{}) {
 			all[p.Topic] = c
 		}
 	}
@@ -103,7 +103,7 @@ func (r *Recorder) traffic() map[string]counters {
 }
 
 // rates returns the growth per minute of each counter between two snapshots of the counters.
-func rates(before, now map[string]counters, passed time.Duration) (sample []reading) {
+func rates(before, now map[string]trafficCounters, passed time.Duration) (sample []reading) {
 	for topic, c := range now {
 		for f, n := range c {
 			if old := before[topic][f]; n >= old { // otherwise the counter has been reset
@@ -111,7 +111,7 @@ func rates(before, now map[string]counters, passed time.Duration) (sample []read
 			}
 			if n > 0 {
 				perMinute := float64(n) / max(passed, time.Millisecond).Minutes()
-				sample = append(sample, reading{key{figure: Figure(f), topic: topic}, max(1, int64(perMinute+0.5))})
+				sample = append(sample, reading{key{figure: Metric(f), topic: topic}, max(1, int64(perMinute+0.5))})
 			}
 		}
 	}

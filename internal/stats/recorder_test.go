@@ -15,9 +15,9 @@ import (
 
 func everything(acl.Operation, acl.Resource) bool { return true }
 
-func ask(h *history, q Question, may rights) *Answer {
+func ask(h *history, q Question, may accessCheck) *Answer {
 	a := new(Answer)
-	h.answer(a, &q, may)
+	h.addToAnswer(a, &q, may)
 	return a
 }
 
@@ -41,7 +41,7 @@ func TestHistoryIsARing(t *testing.T) {
 	h.add([]reading{lag("g", "t", 0, 5)})
 	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not answer
 	h.add(nil)
-	if got := ask(h, Question{Group: "g"}, everything); !slices.Equal(got.Curves[Lag], Curve{0, 5, 5}) || len(got.Partitions) != 1 {
+	if got := ask(h, Question{Group: "g"}, everything); !slices.Equal(got.Curves[Lag], Series{0, 5, 5}) || len(got.Partitions) != 1 {
 		t.Errorf("%+v", got)
 	}
 	for n := range int64(Samples) {
@@ -50,8 +50,8 @@ func TestHistoryIsARing(t *testing.T) {
 	if c := ask(h, Question{Totals: true}, everything).Curves[Lag]; len(c) != Samples || c[0] != Samples || c[Samples-1] != 1 {
 		t.Errorf("%v", c)
 	}
-	if len(h.series) != 1 || h.lags.Taken() != 1 {
-		t.Errorf("a series of zeros is kept: %d series, %d places", len(h.series), h.lags.Taken())
+	if len(h.series) != 1 || h.lags.Len() != 1 {
+		t.Errorf("a series of zeros is kept: %d series, %d places", len(h.series), h.lags.Len())
 	}
 }
 
@@ -82,7 +82,7 @@ func action(user, topic string) acl.Action {
 }
 
 func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
-	var table refusals
+	var table refusalLog
 	now := time.Unix(1_800_000_000, 0)
 	table.add(action("bob", "orders"), false, now)
 	table.add(action("bob", "orders"), false, now)
@@ -96,7 +96,7 @@ func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
 	if !has(time.Hour, "bob", "orders", 2) || !has(time.Hour, "carl", "orders", 1) || !has(time.Hour, "flood", "9999", 1) {
 		t.Error("a refusal is missing")
 	}
-	if has(time.Hour+time.Second, "bob", "orders", 2) || len(table.all(now.Add(2*time.Hour))) > 0 || len(table.byClient) > 0 || table.places.Taken() > 0 {
+	if has(time.Hour+time.Second, "bob", "orders", 2) || len(table.all(now.Add(2*time.Hour))) > 0 || len(table.byClient) > 0 || table.places.Len() > 0 {
 		t.Error("old refusals are kept")
 	}
 }
@@ -117,7 +117,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	r := New(Options{})
 	r.history.add(sample)
 	for n := range 2000 {
-		r.Refused(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
+		r.RecordRefusal(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
 	}
 	grown := heap() - before
 	t.Logf("%d series and %d refusals take %d KiB", len(r.history.series), len(r.refusals.byKey), grown>>10)

@@ -38,8 +38,8 @@ type Refusal struct {
 	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
 }
 
-// refused is the key under which repeated refusals are merged.
-type refused struct {
+// refusalKey is the key under which repeated refusals are merged.
+type refusalKey struct {
 	principal auth.Principal
 	host      netip.Addr
 	operation acl.Operation
@@ -52,34 +52,36 @@ type client struct {
 	network   netip.Addr
 }
 
-// refusals holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
+// refusalLog holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
 // own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
-type refusals struct {
+type refusalLog struct {
 	mu       sync.Mutex
-	byKey    map[refused]*list.Element
+	byKey    map[refusalKey]*list.Element
 	byClient map[client]*list.List // each list holds *Refusal, oldest first, and is never empty
-	places   limit.Places[client]
+	places   limit.FairShare[client]
 	swept    time.Time
 }
 
-// Refused records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
+// RecordRefusal records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
 // reference to the resource's name.
-func (r *Recorder) Refused(a acl.Action, d acl.Decision) { r.refusals.add(a, d.DryRun, time.Now()) }
+func (r *Recorder) RecordRefusal(a acl.Action, d acl.Decision) {
+	r.refusals.add(a, d.DryRun, time.Now())
+}
 
-func (t *refusals) add(a acl.Action, dryRun bool, now time.Time) {
+func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byKey == nil {
-		t.byKey, t.byClient, t.places.Most = map[refused]*list.Element{}, map[client]*list.List{}, maxRefusals
+		t.byKey, t.byClient, t.places.Max = map[refusalKey]*list.Element{}, map[client]*list.List{}, maxRefusals
 	}
 	if now.Sub(t.swept) > time.Minute {
 		t.sweepLocked(now)
 	}
 	who := client{a.Principal, auth.NetworkOf(a.Host)}
-	e := t.byKey[refused{a.Principal, a.Host, a.Operation, a.Resource}]
+	e := t.byKey[refusalKey{a.Principal, a.Host, a.Operation, a.Resource}]
 	if e == nil {
 		if own := t.byClient[who]; !t.places.HasRoom(who, 1) {
 			if own == nil {
@@ -93,17 +95,17 @@ func (t *refusals) add(a acl.Action, dryRun bool, now time.Time) {
 		}
 		a.Resource.Name = strings.Clone(a.Resource.Name)
 		e = t.byClient[who].PushBack(&Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
-		t.byKey[refused{a.Principal, a.Host, a.Operation, a.Resource}] = e
+		t.byKey[refusalKey{a.Principal, a.Host, a.Operation, a.Resource}] = e
 	}
 	t.byClient[who].MoveToBack(e)
 	f := e.Value.(*Refusal)
 	f.API, f.Count, f.Last, f.DryRun = a.API, f.Count+1, now, dryRun
 }
 
-func (t *refusals) removeLocked(who client, e *list.Element) {
+func (t *refusalLog) removeLocked(who client, e *list.Element) {
 	own := t.byClient[who]
 	f := own.Remove(e).(*Refusal)
-	delete(t.byKey, refused{f.Principal, f.Host, f.Operation, f.Resource})
+	delete(t.byKey, refusalKey{f.Principal, f.Host, f.Operation, f.Resource})
 	t.places.Add(who, -1)
 	if own.Len() == 0 {
 		delete(t.byClient, who)
@@ -111,7 +113,7 @@ func (t *refusals) removeLocked(who client, e *list.Element) {
 }
 
 // sweepLocked removes the refusals that are too old.
-func (t *refusals) sweepLocked(now time.Time) {
+func (t *refusalLog) sweepLocked(now time.Time) {
 	t.swept = now
 	for who, own := range t.byClient {
 		for e := own.Front(); e != nil && now.Sub(e.Value.(*Refusal).Last) > refusalLifetime; e = own.Front() {
@@ -121,7 +123,7 @@ func (t *refusals) sweepLocked(now time.Time) {
 }
 
 // all returns copies of the refusals, in no order.
-func (t *refusals) all(now time.Time) (found []Refusal) {
+func (t *refusalLog) all(now time.Time) (found []Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweepLocked(now)

@@ -12,20 +12,20 @@ import (
 // takes a quarter of a second. Census and Search are therefore answered directly from the metadata, and need the same
 // Describe right as a listing.
 
-// Census counts the topics that a person may describe.
-type Census struct {
+// TopicCounts counts the topics that a person may describe.
+type TopicCounts struct {
 	Topics, Partitions int
-	Leaderless, Behind Tally // partitions in Behind have a leader, but also an out-of-sync replica
+	Leaderless, Behind ProblemCount // partitions in Behind have a leader, but also an out-of-sync replica
 	Brokers            map[int32]*Load
 }
 
-// Tally counts the partitions that have one kind of problem, and remembers the first as an example.
-type Tally struct {
+// ProblemCount counts the partitions that have one kind of problem, and remembers the first as an example.
+type ProblemCount struct {
 	Count int
 	First protocol.TopicPartition
 }
 
-func (t *Tally) add(topic string, partition int) {
+func (t *ProblemCount) add(topic string, partition int) {
 	if t.Count++; t.Count == 1 {
 		t.First = protocol.TopicPartition{Topic: topic, Partition: int32(partition)}
 	}
@@ -40,8 +40,8 @@ func inTrouble(image *metadata.Image, p *metadata.Partition) bool {
 	return len(p.ISR) < len(p.Replicas) || isLeaderless(image, p)
 }
 
-func census(image *metadata.Image, may rights) *Census {
-	c := &Census{Brokers: map[int32]*Load{}}
+func countTopics(image *metadata.Image, may accessCheck) *TopicCounts {
+	c := &TopicCounts{Brokers: map[int32]*Load{}}
 	load := func(id int32) *Load {
 		l := c.Brokers[id]
 		if l == nil {
@@ -84,7 +84,7 @@ type Search struct {
 	Internal bool   // only internal topics instead of only ordinary ones; ignored with Trouble
 }
 
-func (s *Search) find(image *metadata.Image, may rights) (names []string) {
+func (s *Search) find(image *metadata.Image, may accessCheck) (names []string) {
 	part := strings.ToLower(s.Part)
 	for t := range image.TopicsFrom(s.From) {
 		wanted := !s.Trouble && metadata.IsInternal(t.Name) == s.Internal

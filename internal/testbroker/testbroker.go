@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-// started is the line of JSON that the command prints when the broker is ready.
-type started struct {
+// readyMessage is the line of JSON that the command prints when the broker is ready.
+type readyMessage struct {
 	Bootstrap string            `json:"bootstrap"` // address of each broker's first listener, separated by commas
 	Listeners map[string]string `json:"listeners"` // addresses of the first broker, by listener name
 	Brokers   map[int32]string  `json:"brokers"`   // address of each broker's first listener, by broker id
@@ -60,7 +60,7 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 		defer cancel()
 		control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
 	}()
-	line := started{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
+	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
 	for _, each := range b.Brokers() {
 		line.Brokers[each.Broker().NodeID] = each.Address()
 	}

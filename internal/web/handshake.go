@@ -10,31 +10,31 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// handshakes limits the CPU time spent on TLS handshakes. A client can make the broker compute a signature at no cost to
+// handshakeLimiter limits the CPU time spent on TLS handshakes. A client can make the broker compute a signature at no cost to
 // itself, so handshakes may use only a quarter of the processors. A handshake needs a slot (a "turn") to compute, and
 // client addresses get slots in rotation.
-type handshakes struct {
+type handshakeLimiter struct {
 	config *tls.Config
 	// current returns the listener's TLS settings, which can change while it is open. It is nil if they are fixed.
 	current func(*tls.ClientHelloInfo) (*tls.Config, error)
-	turns   *auth.Turns
+	turns   *auth.FairSemaphore
 	name    string // the listener's name
 }
 
-func newHandshakes(config *tls.Config, name string) *handshakes {
-	h := &handshakes{current: config.GetConfigForClient, turns: auth.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), name: name}
+func newHandshakes(config *tls.Config, name string) *handshakeLimiter {
+	h := &handshakeLimiter{current: config.GetConfigForClient, turns: auth.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), name: name}
 	h.config = config.Clone()
 	h.config.NextProtos = []string{"http/1.1"}
-	h.config.GetConfigForClient = h.begin
+	h.config.GetConfigForClient = h.onClientHello
 	return h
 }
 
 // listener returns a listener whose connections use TLS.
-func (h *handshakes) listener(l net.Listener) net.Listener { return handshakeListener{l, h} }
+func (h *handshakeLimiter) listener(l net.Listener) net.Listener { return handshakeListener{l, h} }
 
 type handshakeListener struct {
 	net.Listener
-	h *handshakes
+	h *handshakeLimiter
 }
 
 // Accept implements net.Listener.
@@ -47,8 +47,8 @@ func (l handshakeListener) Accept() (net.Conn, error) {
 	return tls.Server(&handshakeConn{Conn: c, turns: l.h.turns, from: from}, l.h.config), nil
 }
 
-// begin is called when the client's first message has been read, before anything costly is computed.
-func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+// onClientHello is called when the client's first message has been read, before anything costly is computed.
+func (h *handshakeLimiter) onClientHello(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	c := hello.Conn.(*handshakeConn)
 	config := h.config
 	if h.current != nil {
@@ -73,7 +73,7 @@ func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil
 	}
 	c.computes = true
-	c.take()
+	c.acquireSlot()
 	return config, nil
 }
 
@@ -81,7 +81,7 @@ func (h *handshakes) begin(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 // the slot while it waits for bytes from the client.
 type handshakeConn struct {
 	net.Conn
-	turns *auth.Turns
+	turns *auth.FairSemaphore
 	from  auth.Origin
 	// computes is true during the costly part of the handshake. It needs no lock: only the handshake's goroutine uses it at
 	// first, and only the goroutine that reads the connection afterwards.
@@ -90,21 +90,21 @@ type handshakeConn struct {
 	hasTurn  atomic.Bool // atomic, because any goroutine may close the connection
 }
 
-func (c *handshakeConn) take() {
-	c.turns.Take(c.from)
+func (c *handshakeConn) acquireSlot() {
+	c.turns.Acquire(c.from)
 	c.hasTurn.Store(true)
 }
 
-func (c *handshakeConn) give() {
+func (c *handshakeConn) releaseSlot() {
 	if c.hasTurn.Swap(false) {
-		c.turns.Give()
+		c.turns.Release()
 	}
 }
 
 // finish ends the costly part of the handshake and releases the slot.
 func (c *handshakeConn) finish() {
 	c.computes, c.lastStep = false, false
-	c.give()
+	c.releaseSlot()
 }
 
 // Write implements net.Conn.
@@ -120,16 +120,16 @@ func (c *handshakeConn) Read(b []byte) (int, error) {
 	if !c.computes {
 		return c.Conn.Read(b)
 	}
-	c.give()
+	c.releaseSlot()
 	n, err := c.Conn.Read(b)
 	if err == nil {
-		c.take()
+		c.acquireSlot()
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
 func (c *handshakeConn) Close() error {
-	c.give()
+	c.releaseSlot()
 	return c.Conn.Close()
 }

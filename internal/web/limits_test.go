@@ -45,13 +45,13 @@ func (silent) SetWriteDeadline(time.Time) error { return nil }
 // A machine can take any address of its IPv6 network.
 func TestNetworkHasThePlacesOfOneClient(t *testing.T) {
 	s := new(Server)
-	s.open.Most = 10
+	s.open.Max = 10
 	var from addresses
 	for i := range 100 {
 		from = append(from, fmt.Sprintf("2001:db8::%x", i+1))
 	}
 	from = append(from, "2001:db8:1::1", "10.0.0.1")
-	l := limited{&from, s}
+	l := limitedListener{&from, s}
 	var open []net.Conn
 	for {
 		c, err := l.Accept()
@@ -67,7 +67,7 @@ func TestNetworkHasThePlacesOfOneClient(t *testing.T) {
 		c.Close()
 		c.Close()
 	}
-	if n := s.open.Taken(); n != 0 {
+	if n := s.open.Len(); n != 0 {
 		t.Errorf("%d places are still taken", n)
 	}
 }
@@ -97,8 +97,8 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		}},
 	} {
 		h := newHandshakes(config, "HTTPS")
-		h.turns = auth.NewTurns(1, 10)
-		h.turns.Take(auth.Origin{})
+		h.turns = auth.NewFairSemaphore(1, 10)
+		h.turns.Acquire(auth.Origin{})
 		served := make(chan error, 1)
 		go func() {
 			c, err := h.listener(l).Accept()
@@ -125,14 +125,14 @@ func TestHandshakesTakeTurns(t *testing.T) {
 				t.Fatalf("%s: the handshake waits for no turn", name)
 			}
 		}
-		h.turns.Give()
+		h.turns.Release()
 		if err := <-answered; err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := <-served; err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if taken := h.turns.Taken(); taken != 0 {
+		if taken := h.turns.InUse(); taken != 0 {
 			t.Errorf("%s: %d turns got lost", name, taken)
 		}
 	}
@@ -164,11 +164,11 @@ func TestKeyExchangeOfTLS12HasATurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	var h *handshakes
+	var h *handshakeLimiter
 	during := -1
 	suites := []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}
 	h = newHandshakes(&tls.Config{CipherSuites: suites, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate},
-		PrivateKey: watchedKey{key, func() { during = h.turns.Taken() }}}}}, "HTTPS")
+		PrivateKey: watchedKey{key, func() { during = h.turns.InUse() }}}}}, "HTTPS")
 	sent := make(chan error, 1)
 	go func() {
 		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: suites})
@@ -186,7 +186,7 @@ func TestKeyExchangeOfTLS12HasATurn(t *testing.T) {
 	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if after := h.turns.Taken(); during != 1 || after != 0 {
+	if after := h.turns.InUse(); during != 1 || after != 0 {
 		t.Errorf("%d turns are taken during the key exchange, and %d after the handshake", during, after)
 	}
 	if err := <-sent; err != nil {

@@ -36,21 +36,21 @@ func (s *Server) digest(header string) (d [sha256.Size]byte) {
 	return d
 }
 
-// refusal is the HTTP error that a client gets when its request or login is refused.
-type refusal struct {
+// httpError is the HTTP error that a client gets when its request or login is refused.
+type httpError struct {
 	status  int
 	message string
 	retry   bool // the same request may succeed later
 }
 
-func (f *refusal) write(w http.ResponseWriter) {
+func (f *httpError) write(w http.ResponseWriter) {
 	if f.retry {
 		w.Header().Set("Retry-After", "1")
 	}
 	Refuse(w, f.status, f.message)
 }
 
-var errUnrecorded = &refusal{http.StatusServiceUnavailable, "the login cannot be recorded", false}
+var errUnrecorded = &httpError{http.StatusServiceUnavailable, "the login cannot be recorded", false}
 
 // authenticate returns the caller of a request. If it returns nil, it has already refused the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
@@ -66,19 +66,19 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connect
 		failure.write(w)
 		return nil
 	case who == nil:
-		s.challenge(w, "log in with "+s.credentials())
+		s.authChallenge(w, "log in with "+s.describeLogins())
 	}
 	return who
 }
 
 // withoutPassword returns the caller if the client has a certificate, or need not log in. Both results are nil if the client
 // has to log in.
-func (s *Server) withoutPassword(r *http.Request, c *connection) (*request.Caller, *refusal) {
+func (s *Server) withoutPassword(r *http.Request, c *connection) (*request.Caller, *httpError) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
 		if err != nil {
 			s.failed(c, "TLS", err)
-			return nil, &refusal{http.StatusForbidden, "the certificate does not map to a principal", false}
+			return nil, &httpError{http.StatusForbidden, "the certificate does not map to a principal", false}
 		}
 		return s.newCaller(r, c, who), s.record(c, "TLS", who)
 	}
@@ -94,9 +94,9 @@ func (s *Server) withoutPassword(r *http.Request, c *connection) (*request.Calle
 	return caller, s.record(c, "anonymous", who)
 }
 
-var errOtherHost = &refusal{http.StatusMisdirectedRequest, "the Host header names another server: use an address of this one, or log in", false}
+var errOtherHost = &httpError{http.StatusMisdirectedRequest, "the Host header names another server: use an address of this one, or log in", false}
 
-func (s *Server) challenge(w http.ResponseWriter, message string) {
+func (s *Server) authChallenge(w http.ResponseWriter, message string) {
 	if s.opts.Passwords != nil {
 		w.Header().Add("WWW-Authenticate", `Basic realm="barnabas", charset="UTF-8"`)
 	}
@@ -106,8 +106,8 @@ func (s *Server) challenge(w http.ResponseWriter, message string) {
 	Refuse(w, http.StatusUnauthorized, message)
 }
 
-// credentials describes the accepted ways to log in, for error messages.
-func (s *Server) credentials() string {
+// describeLogins describes the accepted ways to log in, for error messages.
+func (s *Server) describeLogins() string {
 	const password, token = "the name and password of a user", "a bearer token"
 	switch {
 	case s.opts.Passwords != nil && s.opts.Tokens != nil:
@@ -127,14 +127,14 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 		return c.login.Principal, true
 	}
 	c.login = login{}
-	end, ok := s.begin(&s.logins, c.origin())
+	end, ok := s.beginRequest(&s.logins, c.origin())
 	if !ok {
 		errTooMany.write(w)
 		return auth.Principal{}, false
 	}
 	defer end()
 	next := login{credentials: given}
-	var failure *refusal
+	var failure *httpError
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
@@ -150,7 +150,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	} else if strings.EqualFold(scheme, "Bearer") && s.opts.Tokens != nil {
 		next.Login, failure = s.checkToken(r, c, "Bearer", token)
 	} else {
-		s.challenge(w, "this server does not accept this kind of Authorization header: log in with "+s.credentials())
+		s.authChallenge(w, "this server does not accept this kind of Authorization header: log in with "+s.describeLogins())
 		return auth.Principal{}, false
 	}
 	switch {
@@ -159,7 +159,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 		return next.Principal, true
 	case failure.status == http.StatusUnauthorized:
 		w.Header().Set("Connection", "close")
-		s.challenge(w, failure.message)
+		s.authChallenge(w, failure.message)
 	default:
 		failure.write(w)
 	}
@@ -178,26 +178,26 @@ func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
 // checkPassword checks a name and a password, and records the login. A password that cannot be checked at the moment also
 // counts as a failed login, because the response may reveal that it is wrong: the correct password may be cached, and would
 // then have been accepted without any hashing.
-func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (security.Login, *refusal) {
+func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, password string) (security.Login, *httpError) {
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
 		if temporary {
 			s.failed(c, mechanism, err)
-			return who, &refusal{http.StatusServiceUnavailable, "the password cannot be checked now", true}
+			return who, &httpError{http.StatusServiceUnavailable, "the password cannot be checked now", true}
 		}
 		s.failedSlowly(r, c, mechanism, err)
-		return who, &refusal{http.StatusUnauthorized, "the name or the password is wrong", false}
+		return who, &httpError{http.StatusUnauthorized, "the name or the password is wrong", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
 	return who, s.record(c, mechanism, who.Principal)
 }
 
 // checkToken checks an access token, and records the login. It needs Options.Tokens.
-func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (security.Login, *refusal) {
+func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (security.Login, *httpError) {
 	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
 	if err != nil {
 		s.failedSlowly(r, c, mechanism, err)
-		return who, &refusal{http.StatusUnauthorized, "the token is not valid", false}
+		return who, &httpError{http.StatusUnauthorized, "the token is not valid", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
 	return who, s.record(c, mechanism, who.Principal)
@@ -215,7 +215,7 @@ func (s *Server) failedSlowly(r *http.Request, c *connection, mechanism string, 
 
 // record writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each
 // connection. If the log fails and is configured to fail closed, record refuses the login.
-func (s *Server) record(c *connection, mechanism string, who auth.Principal) *refusal {
+func (s *Server) record(c *connection, mechanism string, who auth.Principal) *httpError {
 	if c.login.known {
 		return nil
 	}
@@ -237,9 +237,9 @@ func (s *Server) failed(c *connection, mechanism string, reason error) {
 	if x.Audit.Enabled() {
 		e := s.event(c, mechanism, audit.Failed)
 		e.Reason = reason.Error()
-		x.Audit.Note(e)
+		x.Audit.RecordAsync(e)
 	}
-	if skipped, ok := x.Refusals.Say(auth.NetworkOf(c.address).String(), "authentication", s.Name(), time.Now()); ok {
+	if skipped, ok := x.Refusals.Allow(auth.NetworkOf(c.address).String(), "authentication", s.Name(), time.Now()); ok {
 		x.Logger.Info("failed authentication", "listener", s.Name(), "peer", acl.HostText(c.address), "mechanism", mechanism, "reason", reason, "repeated", skipped)
 	}
 }

@@ -34,7 +34,7 @@ type Provider struct {
 	settings  config.OpenID
 	secret    auth.Secret // empty for a public client
 	client    *http.Client
-	redeeming *auth.Turns // see maxRedeeming
+	redeeming *auth.FairSemaphore // see maxRedeeming
 
 	mu    sync.Mutex // held while the endpoints are fetched, so that only one such request runs at a time
 	known *endpoints // nil after a failure
@@ -55,7 +55,7 @@ type endpoints struct {
 // NewProvider returns a Provider with the given settings. The provider is not contacted until the first login, so the
 // broker can start even if the provider is down. transport may be nil.
 func NewProvider(settings config.OpenID, secret auth.Secret, transport http.RoundTripper) *Provider {
-	return &Provider{settings: settings, secret: secret, redeeming: auth.NewTurns(maxRedeeming, math.MaxInt), client: &http.Client{Transport: transport, Timeout: providerTimeout,
+	return &Provider{settings: settings, secret: secret, redeeming: auth.NewFairSemaphore(maxRedeeming, math.MaxInt), client: &http.Client{Transport: transport, Timeout: providerTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 
@@ -78,7 +78,7 @@ func (p *Provider) discover() (*endpoints, error) {
 		return nil, err
 	}
 	e := new(endpoints)
-	if err := p.ask(r, e); err != nil {
+	if err := p.getJSON(r, e); err != nil {
 		return nil, err
 	}
 	if e.Issuer != p.settings.Issuer {
@@ -92,9 +92,9 @@ func (p *Provider) discover() (*endpoints, error) {
 	return e, nil
 }
 
-// ask sends a request to the provider and decodes its answer. If the provider rejects the request, the error includes only
+// getJSON sends a request to the provider and decodes its answer. If the provider rejects the request, the error includes only
 // the RFC 6749 error code from the response body.
-func (p *Provider) ask(r *http.Request, answer any) error {
+func (p *Provider) getJSON(r *http.Request, answer any) error {
 	r.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(r)
 	if err != nil {
@@ -113,8 +113,8 @@ func (p *Provider) ask(r *http.Request, answer any) error {
 	return nil
 }
 
-// redeem exchanges an authorization code for tokens. It checks the ID token, and returns the access token.
-func (p *Provider) redeem(ctx context.Context, code, redirect, verifier, nonce string) (string, error) {
+// redeemCode exchanges an authorization code for tokens. It checks the ID token, and returns the access token.
+func (p *Provider) redeemCode(ctx context.Context, code, redirect, verifier, nonce string) (string, error) {
 	e, err := p.endpoints()
 	if err != nil {
 		return "", err
@@ -139,7 +139,7 @@ func (p *Provider) redeem(ctx context.Context, code, redirect, verifier, nonce s
 		Access string `json:"access_token"`
 		ID     string `json:"id_token"`
 	}
-	if err := p.ask(r, &tokens); err != nil {
+	if err := p.getJSON(r, &tokens); err != nil {
 		return "", err
 	}
 	if err := p.checkIdentity(ctx, e, tokens.ID, nonce); err != nil {

@@ -34,31 +34,31 @@ const (
 	maxRedeeming = 4
 )
 
-// attempt is a login in progress at the provider, using the authorization code flow with PKCE (RFC 7636). The server stores
+// loginAttempt is a login in progress at the provider, using the authorization code flow with PKCE (RFC 7636). The server stores
 // nothing about it: the attempt travels to the provider and back in the "state" parameter. The signature in that parameter,
 // the nonce and the code verifier are keyed digests of the attempt and the browser's cookie, so only the browser that
 // started the login can finish it. A successful login replaces the cookie.
-type attempt struct {
+type loginAttempt struct {
 	server  *Server
 	browser sessionKey
 	text    string // random value, expiry in Unix seconds and next page, separated by spaces
 }
 
-func (a *attempt) derive(purpose string) string {
+func (a *loginAttempt) derive(purpose string) string {
 	d := a.server.digest(purpose + " " + string(a.browser[:]) + a.text)
 	return base64.RawURLEncoding.EncodeToString(d[:])
 }
 
-func (a *attempt) state() string {
+func (a *loginAttempt) state() string {
 	return a.derive("state") + "." + base64.RawURLEncoding.EncodeToString([]byte(a.text))
 }
 
 // attemptOf decodes a "state" parameter into the attempt and the page to show after the login. It reports false if the
 // attempt has expired or was not started by this browser.
-func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *attempt, next string, ok bool) {
+func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *loginAttempt, next string, ok bool) {
 	_, encoded, _ := strings.Cut(state, ".")
 	text, _ := base64.RawURLEncoding.DecodeString(encoded)
-	a = &attempt{s, browser, string(text)}
+	a = &loginAttempt{s, browser, string(text)}
 	if !hmac.Equal([]byte(a.state()), []byte(state)) {
 		return nil, "", false
 	}
@@ -67,11 +67,11 @@ func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *
 	return a, words[2], now.Unix() <= end
 }
 
-func (s *Server) newAttempt(browser sessionKey, next string, now time.Time) *attempt {
+func (s *Server) newAttempt(browser sessionKey, next string, now time.Time) *loginAttempt {
 	if len(next) > maxNextBytes {
 		next = "/"
 	}
-	return &attempt{s, browser, fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
+	return &loginAttempt{s, browser, fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
 }
 
 // redirectURL returns the address to which the provider sends the browser back. The address must be registered at the
@@ -92,7 +92,7 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 	e, err := p.endpoints()
 	if err != nil {
 		x := s.opts.Context
-		if skipped, ok := x.Refusals.Say("", "provider", s.Name(), time.Now()); ok {
+		if skipped, ok := x.Refusals.Allow("", "provider", s.Name(), time.Now()); ok {
 			x.Logger.Warn("the OpenID Connect provider cannot be used", "issuer", p.settings.Issuer, "err", err, "repeated", skipped)
 		}
 		s.opts.Site.Public(w, r, http.StatusBadGateway, "the provider cannot be used now; the broker's log says why")
@@ -140,10 +140,10 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 }
 
 // redeemInTurn calls providerIdentity in one of the maxRedeeming slots, and records a failure.
-func (s *Server) redeemInTurn(r *http.Request, c *connection, a *attempt, q url.Values) (security.Login, error) {
+func (s *Server) redeemInTurn(r *http.Request, c *connection, a *loginAttempt, q url.Values) (security.Login, error) {
 	turns := s.opts.Site.Provider.redeeming
-	turns.Take(c.origin()) // never refuses: the limit on requests in progress bounds the queue
-	defer turns.Give()
+	turns.Acquire(c.origin()) // never refuses: the limit on requests in progress bounds the queue
+	defer turns.Release()
 	who, err := s.providerIdentity(r, c, a, q)
 	if err != nil {
 		s.failed(c, "OIDC", err)
@@ -152,7 +152,7 @@ func (s *Server) redeemInTurn(r *http.Request, c *connection, a *attempt, q url.
 	return who, err
 }
 
-func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q url.Values) (who security.Login, err error) {
+func (s *Server) providerIdentity(r *http.Request, c *connection, a *loginAttempt, q url.Values) (who security.Login, err error) {
 	p := s.opts.Site.Provider
 	switch code := q.Get("code"); {
 	case q.Has("iss") && q.Get("iss") != p.settings.Issuer: // RFC 9207
@@ -160,7 +160,7 @@ func (s *Server) providerIdentity(r *http.Request, c *connection, a *attempt, q 
 	case code == "" || len(code) > maxCodeBytes:
 		return who, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
 	}
-	token, err := p.redeem(r.Context(), q.Get("code"), p.redirectURL(r), a.derive("verifier"), a.derive("nonce"))
+	token, err := p.redeemCode(r.Context(), q.Get("code"), p.redirectURL(r), a.derive("verifier"), a.derive("nonce"))
 	if err != nil {
 		return who, err
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-var errBadForwardedFor = &refusal{http.StatusBadRequest, "the header X-Forwarded-For of the proxy is not a list of IP addresses", false}
+var errBadForwardedFor = &httpError{http.StatusBadRequest, "the header X-Forwarded-For of the proxy is not a list of IP addresses", false}
 
 // locate sets the address of the client that sends a request on the connection.
-func (s *Server) locate(r *http.Request, c *connection) *refusal {
+func (s *Server) locate(r *http.Request, c *connection) *httpError {
 	address, ok := clientAddress(c.peer, r.Header.Values("X-Forwarded-For"), s.opts.Context.Config().Broker().TrustedProxies)
 	if !ok {
 		return errBadForwardedFor

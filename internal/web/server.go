@@ -60,13 +60,13 @@ type Server struct {
 	connections atomic.Uint64 // number accepted so far; the source of connection ids
 	digestKey   [32]byte      // key for digests of passwords, so that they are useless outside this process
 
-	sessions sessions // the browser sessions; used only with a Site
-	guesses  guesses
+	sessions sessionTable // the browser sessions; used only with a Site
+	guesses  loginLimiter
 
 	mu       sync.Mutex
-	open     limit.Places[netip.Addr]  // connections, by auth.NetworkOf
-	requests limit.Places[auth.Origin] // requests in progress, by request.Caller.Origin
-	logins   limit.Places[auth.Origin] // requests in progress whose principal is not known yet, by network
+	open     limit.FairShare[netip.Addr]  // connections, by auth.NetworkOf
+	requests limit.FairShare[auth.Origin] // requests in progress, by request.Caller.Origin
+	logins   limit.FairShare[auth.Origin] // requests in progress whose principal is not known yet, by network
 }
 
 // Listen opens the listener. Clients are served when Serve is called.
@@ -77,7 +77,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	}
 	s := &Server{opts: opts, listener: l}
 	rand.Read(s.digestKey[:])
-	s.open.Most, s.requests.Most, s.logins.Most = maxConnections, maxRequests, maxRequests
+	s.open.Max, s.requests.Max, s.logins.Max = maxConnections, maxRequests, maxRequests
 	serve := s.serve
 	if opts.Site != nil {
 		serve = s.serveSite
@@ -120,12 +120,12 @@ func (s *Server) Security() *security.Listener { return s.opts.Security }
 func (s *Server) Open() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open.Taken()
+	return s.open.Len()
 }
 
 // Serve serves clients until Close, in the background.
 func (s *Server) Serve() {
-	var l net.Listener = limited{s.listener, s}
+	var l net.Listener = limitedListener{s.listener, s}
 	if c := s.opts.Security.TLS(); c != nil {
 		l = newHandshakes(c, s.Name()).listener(l)
 	}
@@ -144,14 +144,14 @@ func (s *Server) Close(ctx context.Context) {
 	s.listener.Close() // Shutdown closes the listener only if Serve has been called
 }
 
-// limited is a listener that immediately closes connections that exceed the connection limit.
-type limited struct {
+// limitedListener is a listener that immediately closes connections that exceed the connection limit.
+type limitedListener struct {
 	net.Listener
 	s *Server
 }
 
 // Accept implements net.Listener.
-func (l limited) Accept() (net.Conn, error) {
+func (l limitedListener) Accept() (net.Conn, error) {
 	for {
 		nc, err := l.Listener.Accept()
 		if err != nil {
@@ -162,14 +162,14 @@ func (l limited) Accept() (net.Conn, error) {
 		ok := l.s.open.Take(from)
 		l.s.mu.Unlock()
 		if ok {
-			return &counted{Conn: nc, s: l.s, from: from}, nil
+			return &countedConn{Conn: nc, s: l.s, from: from}, nil
 		}
 		nc.Close()
 	}
 }
 
-// counted is a connection that counts against the connection limit until it is closed.
-type counted struct {
+// countedConn is a connection that counts against the connection limit until it is closed.
+type countedConn struct {
 	net.Conn
 	s      *Server
 	from   netip.Addr
@@ -177,7 +177,7 @@ type counted struct {
 }
 
 // Close implements net.Conn.
-func (c *counted) Close() error {
+func (c *countedConn) Close() error {
 	if !c.closed.Swap(true) {
 		c.s.mu.Lock()
 		c.s.open.Add(c.from, -1)
@@ -236,7 +236,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if who == nil {
 		return
 	}
-	end, ok := s.begin(&s.requests, who.Origin())
+	end, ok := s.beginRequest(&s.requests, who.Origin())
 	if !ok {
 		errTooMany.write(w)
 		return
@@ -248,10 +248,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var errTooMany = &refusal{http.StatusServiceUnavailable, "too many concurrent requests", true}
+var errTooMany = &httpError{http.StatusServiceUnavailable, "too many concurrent requests", true}
 
-// begin counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
-func (s *Server) begin(table *limit.Places[auth.Origin], from auth.Origin) (end func(), ok bool) {
+// beginRequest counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
+func (s *Server) beginRequest(table *limit.FairShare[auth.Origin], from auth.Origin) (end func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !table.Take(from) {

@@ -35,8 +35,8 @@ func (s *session) isOver(now time.Time) bool {
 	return now.Sub(s.used) > sessionIdle || now.After(s.ends) || !s.IsValid()
 }
 
-// sessions are the logins of a Site. The zero value is ready.
-type sessions struct {
+// sessionTable are the logins of a Site. The zero value is ready.
+type sessionTable struct {
 	mu     sync.Mutex
 	byKey  map[sessionKey]*list.Element
 	byUse  list.List // of *session, the least recently used first
@@ -45,7 +45,7 @@ type sessions struct {
 
 // find returns the principal of a session. If opened is true, the user opened the page, and the session's idle timer
 // restarts. Automatic reloads by a script do not restart it.
-func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Principal, bool) {
+func (s *sessionTable) find(key sessionKey, opened bool, now time.Time) (auth.Principal, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.byKey[key]
@@ -65,7 +65,7 @@ func (s *sessions) find(key sessionKey, opened bool, now time.Time) (auth.Princi
 }
 
 // add starts a session.
-func (s *sessions) add(key sessionKey, login security.Login, now time.Time) {
+func (s *sessionTable) add(key sessionKey, login security.Login, now time.Time) {
 	who := login.Principal
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +91,7 @@ func (s *sessions) add(key sessionKey, login security.Login, now time.Time) {
 }
 
 // remove ends a session, if there is one.
-func (s *sessions) remove(key sessionKey) {
+func (s *sessionTable) remove(key sessionKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.byKey[key]; e != nil {
@@ -99,7 +99,7 @@ func (s *sessions) remove(key sessionKey) {
 	}
 }
 
-func (s *sessions) removeLocked(e *list.Element) {
+func (s *sessionTable) removeLocked(e *list.Element) {
 	gone := s.byUse.Remove(e).(*session)
 	delete(s.byKey, gone.key)
 	if s.counts[gone.Principal]--; s.counts[gone.Principal] == 0 {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSessionsEndAndAreBounded(t *testing.T) {
-	var s sessions
+	var s sessionTable
 	now := time.Unix(1_800_000_000, 0)
 	key := func(n int) (k sessionKey) {
 		binary.BigEndian.PutUint64(k[:], uint64(n))
@@ -64,36 +64,36 @@ func TestSessionsEndAndAreBounded(t *testing.T) {
 }
 
 func TestGuessesAreBounded(t *testing.T) {
-	var g guesses
+	var g loginLimiter
 	now := time.Unix(1_800_000_000, 0)
 	home := netip.MustParseAddr("192.0.2.1")
 	for n := range guessBurst {
-		if wait := g.begin(home, "alice", now); wait > 0 {
+		if wait := g.countAttempt(home, "alice", now); wait > 0 {
 			t.Fatalf("guess %d has to wait %v", n, wait)
 		}
 	}
-	if wait := g.begin(home, "alice", now); wait != guessInterval {
+	if wait := g.countAttempt(home, "alice", now); wait != guessInterval {
 		t.Errorf("one guess too many waits %v", wait)
 	}
-	if wait := g.begin(netip.MustParseAddr("192.0.2.2"), "alice", now); wait > 0 {
+	if wait := g.countAttempt(netip.MustParseAddr("192.0.2.2"), "alice", now); wait > 0 {
 		t.Errorf("another network has to wait %v", wait)
 	}
-	if wait := g.begin(home, "alice", now.Add(guessInterval)); wait > 0 {
+	if wait := g.countAttempt(home, "alice", now.Add(guessInterval)); wait > 0 {
 		t.Errorf("after the wait it has to wait %v", wait)
 	}
 	users := 0
-	for ; g.begin(home, string(rune('a'+users)), now) == 0 && users < 1000; users++ {
+	for ; g.countAttempt(home, string(rune('a'+users)), now) == 0 && users < 1000; users++ {
 	}
 	if users > guessBurst*networkFactor || users < guessBurst*(networkFactor-2) {
 		t.Errorf("a network can try %d users", users)
 	}
 	for range 100 {
-		g.succeeded(home, "alice", now)
+		g.refundAttempt(home, "alice", now)
 	}
 	for n := range 3 * maxGuesses {
 		var address [4]byte
 		binary.BigEndian.PutUint32(address[:], uint32(n))
-		g.begin(netip.AddrFrom4(address), "alice", now)
+		g.countAttempt(netip.AddrFrom4(address), "alice", now)
 	}
 	if len(g.until) > maxGuesses+2 {
 		t.Errorf("%d entries", len(g.until))

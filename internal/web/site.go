@@ -45,8 +45,8 @@ type Site struct {
 	Provider *Provider
 }
 
-// visit holds the information about a request that a Site passes to the pages, through the request's context.
-type visit struct {
+// siteRequest holds the information about a request that a Site passes to the pages, through the request's context.
+type siteRequest struct {
 	token     string
 	loggedIn  bool
 	passwords bool
@@ -54,8 +54,8 @@ type visit struct {
 
 type visitKey struct{}
 
-func visitOf(r *http.Request) visit {
-	v, _ := r.Context().Value(visitKey{}).(visit)
+func visitOf(r *http.Request) siteRequest {
+	v, _ := r.Context().Value(visitKey{}).(siteRequest)
 	return v
 }
 
@@ -92,7 +92,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(name, value)
 	}
 	site, c := s.opts.Site, r.Context().Value(connectionKey{}).(*connection)
-	refuse := func(f *refusal) {
+	refuse := func(f *httpError) {
 		if f.retry {
 			w.Header().Set("Retry-After", "1")
 		}
@@ -102,7 +102,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		refuse(f)
 		return
 	}
-	key, token := s.browser(w, r)
+	key, token := s.browserSession(w, r)
 	who, hasSession, f := s.visitor(r, c, key)
 	if f != nil {
 		refuse(f)
@@ -112,20 +112,20 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	if who != nil {
 		table, from = &s.requests, who.Origin()
 	}
-	end, ok := s.begin(table, from)
+	end, ok := s.beginRequest(table, from)
 	if !ok {
 		refuse(errTooMany)
 		return
 	}
 	defer end()
-	r = r.WithContext(context.WithValue(r.Context(), visitKey{}, visit{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
+	r = r.WithContext(context.WithValue(r.Context(), visitKey{}, siteRequest{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
 	if f := readForm(w, r, who != nil); f != nil {
 		refuse(f)
 		return
 	}
 	if r.Method == http.MethodPost {
 		if !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
-			refuse(&refusal{http.StatusForbidden, "the form is out of date: load its page again", false})
+			refuse(&httpError{http.StatusForbidden, "the form is out of date: load its page again", false})
 			return
 		}
 		switch r.URL.Path {
@@ -160,7 +160,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 }
 
 // visitor returns the caller of a request to a Site, or nil if the client has to log in.
-func (s *Server) visitor(r *http.Request, c *connection, key sessionKey) (who *request.Caller, hasSession bool, f *refusal) {
+func (s *Server) visitor(r *http.Request, c *connection, key sessionKey) (who *request.Caller, hasSession bool, f *httpError) {
 	if principal, ok := s.sessions.find(key, isOpened(r), time.Now()); ok {
 		return s.newCaller(r, c, principal), true, nil
 	}
@@ -170,7 +170,7 @@ func (s *Server) visitor(r *http.Request, c *connection, key sessionKey) (who *r
 
 // readForm parses the query of a request and, for POST, a URL-encoded body of limited size. Then it takes the body away, so
 // that a page cannot read more: FormValue would store a multipart body of any size and method in temporary files.
-func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *refusal {
+func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *httpError {
 	most := int64(maxLoginBytes)
 	if isKnown && r.URL.Path != LoginPath {
 		most = maxFormBytes
@@ -179,7 +179,7 @@ func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *refusal {
 	err := r.ParseForm()
 	r.Body = http.NoBody
 	if err != nil && r.Method == http.MethodPost {
-		return &refusal{http.StatusBadRequest, "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", false}
+		return &httpError{http.StatusBadRequest, "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", false}
 	}
 	return nil
 }
@@ -187,18 +187,18 @@ func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *refusal {
 // checkSource refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
 // Without TLS it also checks the Host header, because another site may have made its own name resolve to this server. With
 // TLS the browser has already verified the name.
-func (s *Server) checkSource(r *http.Request) *refusal {
+func (s *Server) checkSource(r *http.Request) *httpError {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost:
 	default:
-		return &refusal{http.StatusMethodNotAllowed, "only GET and POST are served", false}
+		return &httpError{http.StatusMethodNotAllowed, "only GET and POST are served", false}
 	}
 	if r.TLS == nil && !s.isAddressed(r) {
-		return &refusal{http.StatusMisdirectedRequest, "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", false}
+		return &httpError{http.StatusMisdirectedRequest, "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", false}
 	}
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 	if isFromOtherSite(r) && !isLink {
-		return &refusal{http.StatusForbidden, "cross-site requests are not allowed", false}
+		return &httpError{http.StatusForbidden, "cross-site requests are not allowed", false}
 	}
 	return nil
 }
@@ -219,9 +219,9 @@ func (s *Server) cookieName(r *http.Request) string {
 	return "barnabas-" + port
 }
 
-// browser returns the key under which the browser's session is stored, if there is a session, and the token for its forms.
+// browserSession returns the key under which the browser's session is stored, if there is a session, and the token for its forms.
 // Both are derived from the random value in the browser's cookie. A browser without a cookie gets one.
-func (s *Server) browser(w http.ResponseWriter, r *http.Request) (key sessionKey, token string) {
+func (s *Server) browserSession(w http.ResponseWriter, r *http.Request) (key sessionKey, token string) {
 	value := ""
 	if c, err := r.Cookie(s.cookieName(r)); err == nil && len(c.Value) == 43 {
 		value = c.Value
@@ -259,7 +259,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, http.StatusUnauthorized, "the name or the password is wrong")
 		return
 	}
-	if wait := s.guesses.begin(auth.NetworkOf(c.address), user, time.Now()); wait > 0 {
+	if wait := s.guesses.countAttempt(auth.NetworkOf(c.address), user, time.Now()); wait > 0 {
 		s.failed(c, "form", errTooManyGuesses)
 		site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 		return
@@ -267,7 +267,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	who, f := s.checkPassword(r, c, "form", user, password)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f == nil || f == errUnrecorded {
-		s.guesses.succeeded(auth.NetworkOf(c.address), user, time.Now())
+		s.guesses.refundAttempt(auth.NetworkOf(c.address), user, time.Now())
 	}
 	if f != nil {
 		site.Public(w, r, f.status, f.message)

@@ -134,9 +134,9 @@ func (c *Controller) LastHeard(broker int32) time.Time {
 	return time.Time{}
 }
 
-// Serves records the version of the metadata image that a broker currently uses. A store calls it when it learns that
+// NoteServedVersion records the version of the metadata image that a broker currently uses. A store calls it when it learns that
 // version before the broker's next heartbeat reports it.
-func (c *Controller) Serves(broker int32, version int64) {
+func (c *Controller) NoteServedVersion(broker int32, version int64) {
 	if s := c.sessions[broker]; s != nil {
 		s.imageVersion = max(s.imageVersion, version)
 	}

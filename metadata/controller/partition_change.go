@@ -54,7 +54,7 @@ func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, nu
 func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	b.completeReassignment()
 	r := &metadata.PartitionChangeRecord{TopicID: b.topicID, Partition: b.number}
-	b.elect(r)
+	b.applyElection(r)
 	if r.ISR != nil {
 		// An unclean election may have put all target replicas in sync, so check again. Apache Kafka completes the
 		// reassignment only with the partition's next change, which may never happen.
@@ -71,7 +71,7 @@ func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	if r.ISR == nil && len(b.isr) > 0 && !slices.Equal(b.isr, b.partition.ISR) {
 		r.ISR = b.isr
 	}
-	b.assign(r)
+	b.setReplicas(r)
 	if r.Recovery == nil && b.recovery != b.partition.Recovery {
 		r.Recovery = &b.recovery
 	}
@@ -94,7 +94,7 @@ func (b *partitionChange) completeReassignment() {
 	b.isr, b.replicas, b.adding, b.removing = isr, replicas, nil, nil
 }
 
-func (b *partitionChange) elect(r *metadata.PartitionChangeRecord) {
+func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 	leader, unclean := b.electLeader()
 	if leader == b.partition.Leader && !unclean {
 		return
@@ -156,8 +156,8 @@ func (b *partitionChange) mayLead(id int32) bool {
 	return broker != nil && broker.HasDirectory(dir)
 }
 
-// assign sets the fields of the record for replicas, their directories, and the reassignment in progress.
-func (b *partitionChange) assign(r *metadata.PartitionChangeRecord) {
+// setReplicas sets the fields of the record for replicas, their directories, and the reassignment in progress.
+func (b *partitionChange) setReplicas(r *metadata.PartitionChangeRecord) {
 	old := b.partition
 	if !slices.Equal(b.replicas, old.Replicas) {
 		r.Replicas = b.replicas

@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// placer places replicas like KRaft's striped placer: round-robin over racks, and round-robin over the brokers within a
+// replicaPlacer places replicas like KRaft's striped placer: round-robin over racks, and round-robin over the brokers within a
 // rack. Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced
 // broker. Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. A
 // broker that an operator has drained (see [metadata.DrainedBrokersKey]) gets no replicas.
-type placer struct {
+type replicaPlacer struct {
 	rng      *rand.Rand
 	racks    []*placerRack
 	offset   int // index of the rack that gets the next partition's first replica
@@ -29,7 +29,7 @@ type placerRack struct {
 	fenced, unfenced placerList
 }
 
-// placerList returns each of its brokers at most once per partition placed (one value of placer.epoch). For each partition
+// placerList returns each of its brokers at most once per partition placed (one value of replicaPlacer.epoch). For each partition
 // it starts one broker later in the list.
 type placerList struct {
 	brokers              []int32
@@ -56,8 +56,8 @@ func (l *placerList) shuffle(rng *rand.Rand) {
 	rng.Shuffle(len(l.brokers), func(i, j int) { l.brokers[i], l.brokers[j] = l.brokers[j], l.brokers[i] })
 }
 
-func newPlacer(m *metadata.Image, rng *rand.Rand) *placer {
-	p := &placer{rng: rng}
+func newPlacer(m *metadata.Image, rng *rand.Rand) *replicaPlacer {
+	p := &replicaPlacer{rng: rng}
 	byName := map[string]*placerRack{}
 	drained := m.DrainedBrokers()
 	for _, b := range m.Brokers() {
@@ -96,7 +96,7 @@ func newPlacer(m *metadata.Image, rng *rand.Rand) *placer {
 // check returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker is treated
 // as if it had already left. It is not used even if there are too few other brokers, because the operator could not remove
 // it once it had replicas again. Apache Kafka treats a broker whose directories are all cordoned in the same way.
-func (p *placer) check(replicationFactor int) string {
+func (p *replicaPlacer) check(replicationFactor int) string {
 	switch {
 	case replicationFactor <= 0:
 		return fmt.Sprintf("Invalid replication factor %d: the replication factor must be positive.", replicationFactor)
@@ -115,7 +115,7 @@ func (p *placer) check(replicationFactor int) string {
 }
 
 // drainedHint returns the end of an error message. It lists the drained brokers and the command that undrains them.
-func (p *placer) drainedHint() string {
+func (p *replicaPlacer) drainedHint() string {
 	ids := make([]string, len(p.drained))
 	for i, id := range p.drained {
 		ids[i] = strconv.Itoa(int(id))
@@ -125,7 +125,7 @@ func (p *placer) drainedHint() string {
 
 // place returns the replicas for one new partition. The caller must have validated replicationFactor with the check
 // method.
-func (p *placer) place(replicationFactor int) []int32 {
+func (p *replicaPlacer) place(replicationFactor int) []int32 {
 	// After as many partitions as there are unfenced brokers, shuffle, so that the same replica sets do not repeat. With
 	// one broker there is nothing to shuffle.
 	if p.epoch == p.unfenced && p.unfenced > 1 {

@@ -52,7 +52,7 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 type topicMaker struct {
 	c      *Controller
 	m      *metadata.Image
-	placer *placer
+	placer *replicaPlacer
 	room   int // number of partitions that the command may still create
 	dirs   map[int32]protocol.UUID
 }
@@ -69,9 +69,9 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	}
 	var partitions []*metadata.Partition
 	if len(t.Assignments) > 0 {
-		partitions, err = k.assigned(t)
+		partitions, err = k.createAssigned(t)
 	} else {
-		partitions, err = k.placed(t)
+		partitions, err = k.createPlaced(t)
 	}
 	if err != nil {
 		return nil, err
@@ -135,8 +135,8 @@ func (k *topicMaker) checkConfigs(t *metadata.NewTopic) (map[string]string, erro
 	return configs, errorOf(k.c.opts.Schema.Validate(resource, configs, nil), protocol.ErrInvalidConfig)
 }
 
-// assigned creates partitions on the replicas that the client assigned.
-func (k *topicMaker) assigned(t *metadata.NewTopic) ([]*metadata.Partition, error) {
+// createAssigned creates partitions on the replicas that the client assigned.
+func (k *topicMaker) createAssigned(t *metadata.NewTopic) ([]*metadata.Partition, error) {
 	if t.ReplicationFactor != -1 {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest,
 			"A manual partition assignment was specified, but replication factor was not set to -1.")
@@ -175,8 +175,8 @@ func (k *topicMaker) assigned(t *metadata.NewTopic) ([]*metadata.Partition, erro
 	return partitions, nil
 }
 
-// placed creates partitions on the replicas that the placer chooses.
-func (k *topicMaker) placed(t *metadata.NewTopic) ([]*metadata.Partition, error) {
+// createPlaced creates partitions on the replicas that the placer chooses.
+func (k *topicMaker) createPlaced(t *metadata.NewTopic) ([]*metadata.Partition, error) {
 	switch {
 	case t.ReplicationFactor < -1 || t.ReplicationFactor == 0:
 		return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
@@ -366,7 +366,7 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 			results = append(results, metadata.TopicResult{Topic: t.Topic, Err: errTooManyPartitions})
 			continue
 		}
-		r, err := maker.grow(&t)
+		r, err := maker.addPartitions(&t)
 		if err == nil {
 			records = append(records, r)
 		}
@@ -385,7 +385,7 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 	return records, results
 }
 
-func (k *topicMaker) grow(t *metadata.NewPartitions) (metadata.Record, error) {
+func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (metadata.Record, error) {
 	topic := k.m.Topic(t.Topic)
 	if topic == nil {
 		return nil, protocol.ErrUnknownTopicOrPartition

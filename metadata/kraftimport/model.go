@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// model collects the state of the cluster while the log is read. Apache Kafka's records may come in an order that is not
+// clusterModel collects the state of the cluster while the log is read. Apache Kafka's records may come in an order that is not
 // valid for our records, so they are all applied to the model first and converted afterwards.
-type model struct {
+type clusterModel struct {
 	brokers  map[int32]*metadata.Broker
 	topics   map[protocol.UUID]*topic
 	configs  map[metadata.ConfigResource]map[string]string
@@ -31,8 +31,8 @@ type topic struct {
 	partitions map[int32]*metadata.Partition
 }
 
-func newModel() *model {
-	return &model{
+func newModel() *clusterModel {
+	return &clusterModel{
 		brokers: map[int32]*metadata.Broker{}, topics: map[protocol.UUID]*topic{},
 		configs: map[metadata.ConfigResource]map[string]string{}, quotas: map[metadata.QuotaEntity]map[string]float64{},
 		scram: map[metadata.ScramDeletion]metadata.ScramCredential{}, acls: map[protocol.UUID]metadata.ACL{},
@@ -41,7 +41,7 @@ func newModel() *model {
 }
 
 // apply applies one record.
-func (m *model) apply(record kraftlog.Record) error {
+func (m *clusterModel) apply(record kraftlog.Record) error {
 	switch r := record.(type) {
 	case *metadata.BrokerRecord:
 		m.brokers[r.ID] = &r.Broker
@@ -92,7 +92,7 @@ func (m *model) apply(record kraftlog.Record) error {
 	return nil
 }
 
-func (m *model) changeBroker(r *metadata.BrokerChangeRecord) {
+func (m *clusterModel) changeBroker(r *metadata.BrokerChangeRecord) {
 	b := m.brokers[r.ID]
 	if b == nil {
 		return // the broker has already been unregistered
@@ -108,7 +108,7 @@ func (m *model) changeBroker(r *metadata.BrokerChangeRecord) {
 	}
 }
 
-func (m *model) setConfig(r *metadata.ConfigRecord) {
+func (m *clusterModel) setConfig(r *metadata.ConfigRecord) {
 	values := m.configs[r.Resource]
 	if r.Value == nil {
 		delete(values, r.Name)
@@ -121,7 +121,7 @@ func (m *model) setConfig(r *metadata.ConfigRecord) {
 	values[r.Name] = *r.Value
 }
 
-func (m *model) setQuota(r *metadata.QuotaRecord) {
+func (m *clusterModel) setQuota(r *metadata.QuotaRecord) {
 	quotas := m.quotas[r.Entity]
 	if r.Remove {
 		delete(quotas, r.Key)
@@ -134,7 +134,7 @@ func (m *model) setQuota(r *metadata.QuotaRecord) {
 	quotas[r.Key] = r.Value
 }
 
-func (m *model) changeSecurity(record kraftlog.Record) error {
+func (m *clusterModel) changeSecurity(record kraftlog.Record) error {
 	switch r := record.(type) {
 	case *metadata.ScramCredentialRecord:
 		m.scram[metadata.ScramDeletion{User: r.User, Mechanism: r.Mechanism}] = r.ScramCredential
@@ -155,7 +155,7 @@ func (m *model) changeSecurity(record kraftlog.Record) error {
 }
 
 // records returns the state as our records, in an order that a metadata.Draft accepts.
-func (m *model) records() []metadata.Record {
+func (m *clusterModel) records() []metadata.Record {
 	var out []metadata.Record
 	for _, name := range slices.Sorted(maps.Keys(m.features)) {
 		out = append(out, &metadata.FeatureRecord{Name: name, Level: m.features[name]})
@@ -193,7 +193,7 @@ func (m *model) records() []metadata.Record {
 	return out
 }
 
-func (m *model) topicRecords() []metadata.Record {
+func (m *clusterModel) topicRecords() []metadata.Record {
 	var out []metadata.Record
 	ids := slices.SortedFunc(maps.Keys(m.topics), func(a, b protocol.UUID) int { return bytes.Compare(a[:], b[:]) })
 	for _, id := range ids {

@@ -104,7 +104,7 @@ func checkpointEnd(name string) (offset int64, epoch int32, ok bool) {
 
 // reader goes through files batch by batch.
 type reader struct {
-	model *model
+	model *clusterModel
 	next  int64 // offset of the next record of the log
 	epoch int32
 	// checkpointEpoch is the epoch of the last record that the checkpoint covers, 0 if there is none.

@@ -40,8 +40,8 @@ func (d *decoder) nullableString() *string {
 // string reads a string that must not be null.
 func (d *decoder) string() string { return string(d.String(true)) }
 
-// ids reads a list of broker ids. It returns nil if the list is null.
-func (d *decoder) ids() []int32 { return list(d, 4, d.Int32) }
+// brokerIDs reads a list of broker ids. It returns nil if the list is null.
+func (d *decoder) brokerIDs() []int32 { return list(d, 4, d.Int32) }
 
 func (d *decoder) uuids() []protocol.UUID { return list(d, len(protocol.UUID{}), d.UUID) }
 
@@ -57,8 +57,8 @@ func list[T any](d *decoder, size int, read func() T) []T {
 	return out
 }
 
-// tags calls fn with each tagged field, and skips what fn does not read. fn may be nil.
-func (d *decoder) tags(fn func(tag uint32, in *decoder)) {
+// taggedFields calls fn with each tagged field, and skips what fn does not read. fn may be nil.
+func (d *decoder) taggedFields(fn func(tag uint32, in *decoder)) {
 	for n := d.TagCount(); n > 0 && !d.failed(); n-- {
 		tag, value := d.Tag()
 		if in := (&decoder{Reader: value}); fn != nil && !d.failed() {

@@ -112,8 +112,8 @@ const (
 // version is 0.
 var newest = map[uint64]uint64{keyRegisterBroker: 4, keyPartition: 2, keyPartitionChange: 2, keyBrokerRegistrationChange: 3}
 
-// frame reads the header that precedes the fields of a record.
-func (d *decoder) frame() (key, version uint64, err error) {
+// recordHeader reads the header that precedes the fields of a record.
+func (d *decoder) recordHeader() (key, version uint64, err error) {
 	frame := uint64(d.Uvarint())
 	key, version = uint64(d.Uvarint()), uint64(d.Uvarint())
 	if d.failed() || frame != 1 {
@@ -184,11 +184,11 @@ func registerBroker(version uint64, in *decoder) Record {
 	for n := in.count(7); n > 0 && !in.failed(); n-- {
 		b.Endpoints = append(b.Endpoints, metadata.Endpoint{Name: in.string(), Host: in.string(), Port: int32(uint16(in.Int16())),
 			SecurityProtocol: metadata.SecurityProtocol(in.Int16())})
-		in.tags(nil)
+		in.taggedFields(nil)
 	}
 	for n := in.count(6); n > 0 && !in.failed(); n-- {
 		b.Features = append(b.Features, metadata.FeatureRange{Name: in.string(), Min: in.Int16(), Max: in.Int16()})
-		in.tags(nil)
+		in.taggedFields(nil)
 	}
 	if rack := in.nullableString(); rack != nil {
 		b.Rack = *rack
@@ -197,7 +197,7 @@ func registerBroker(version uint64, in *decoder) Record {
 	if version >= 1 {
 		b.InControlledShutdown = in.Bool()
 	}
-	in.tags(func(tag uint32, in *decoder) {
+	in.taggedFields(func(tag uint32, in *decoder) {
 		if tag == 0 {
 			b.LogDirs = in.uuids()
 		}
@@ -216,7 +216,7 @@ func changeBroker(in *decoder) Record {
 		set := v > 0
 		return &set
 	}
-	in.tags(func(tag uint32, in *decoder) {
+	in.taggedFields(func(tag uint32, in *decoder) {
 		switch tag {
 		case 0:
 			r.Fenced = flag(in)
@@ -233,20 +233,20 @@ func changeBroker(in *decoder) Record {
 func partition(version uint64, in *decoder) Record {
 	r := &Partition{Number: in.Int32(), TopicID: in.UUID()}
 	p := &r.State
-	p.Replicas, p.ISR, p.Removing, p.Adding = in.ids(), in.ids(), in.ids(), in.ids()
+	p.Replicas, p.ISR, p.Removing, p.Adding = in.brokerIDs(), in.brokerIDs(), in.brokerIDs(), in.brokerIDs()
 	p.Leader, p.LeaderEpoch, p.PartitionEpoch = in.Int32(), in.Int32(), in.Int32()
 	if version >= 1 {
 		p.Directories = in.uuids()
 	}
 	var eligible metadata.EligibleReplicas
-	in.tags(func(tag uint32, in *decoder) {
+	in.taggedFields(func(tag uint32, in *decoder) {
 		switch tag {
 		case 0:
 			p.Recovery = recoveryState(in.Int8())
 		case 1:
-			eligible.Leaders = in.ids()
+			eligible.Leaders = in.brokerIDs()
 		case 2:
-			eligible.LastKnown = in.ids()
+			eligible.LastKnown = in.brokerIDs()
 		}
 	})
 	p.Eligible = eligibleOf(eligible)
@@ -264,18 +264,18 @@ func partitionChange(in *decoder) Record {
 	r := &PartitionChange{}
 	r.Partition, r.TopicID = in.Int32(), in.UUID()
 	list := func(in *decoder) *[]int32 {
-		ids := in.ids()
+		ids := in.brokerIDs()
 		return &ids
 	}
-	in.tags(func(tag uint32, in *decoder) {
+	in.taggedFields(func(tag uint32, in *decoder) {
 		switch tag {
 		case 0:
-			r.ISR = in.ids()
+			r.ISR = in.brokerIDs()
 		case 1:
 			leader := in.Int32()
 			r.Leader = &leader
 		case 2:
-			r.Replicas = in.ids()
+			r.Replicas = in.brokerIDs()
 		case 3:
 			r.Removing = list(in)
 		case 4:
@@ -298,7 +298,7 @@ func clientQuota(in *decoder) (Record, error) {
 	r := &metadata.QuotaRecord{}
 	for n := in.count(3); n > 0 && !in.failed(); n-- {
 		kind, name := in.string(), in.nullableString()
-		in.tags(nil)
+		in.taggedFields(nil)
 		part := metadata.QuotaName{Set: true}
 		if name != nil {
 			part.Name = *name

@@ -16,7 +16,7 @@ func (r *Reader) InTransaction() bool { return r.inTransaction }
 // as a result: none inside a transaction, and all records of the transaction when it ends.
 func (r *Reader) Read(value []byte, apply func(Record) error) error {
 	in := newDecoder(value)
-	key, version, err := in.frame()
+	key, version, err := in.recordHeader()
 	if err != nil {
 		return err
 	}

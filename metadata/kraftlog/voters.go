@@ -23,12 +23,12 @@ func DecodeVoters(value []byte) ([]Voter, error) {
 		v := Voter{ID: in.Int32(), Directory: in.UUID()}
 		for n := in.count(5); n > 0 && !in.failed(); n-- {
 			v.Endpoints = append(v.Endpoints, metadata.Endpoint{Name: in.string(), Host: in.string(), Port: int32(uint16(in.Int16()))})
-			in.tags(nil)
+			in.taggedFields(nil)
 		}
 		in.Int16() // skip the lowest and highest kraft.version that the voter supports
 		in.Int16()
-		in.tags(nil)
-		in.tags(nil)
+		in.taggedFields(nil)
+		in.taggedFields(nil)
 		voters = append(voters, v)
 	}
 	if in.failed() {

@@ -93,7 +93,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	for _, id := range h.OfflineDirs {
 		r.OfflineLogDirs = append(r.OfflineLogDirs, id)
 	}
-	answer, _, err := s.quorum.ask(ctx, r)
+	answer, _, err := s.quorum.askController(ctx, r)
 	if err != nil {
 		return metadata.BrokerHeartbeatResult{}, commandError(err)
 	}
@@ -139,7 +139,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	r := kmsg.NewPtrUnregisterBrokerRequest()
 	r.BrokerID = id
 	known := s.Image().Broker(id)
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUp
 		update.Feature, update.MaxVersionLevel, update.UpgradeType = u.Name, u.Level, int8(u.Upgrade)
 		r.FeatureUpdates = append(r.FeatureUpdates, update)
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +235,7 @@ func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	defer cancel()
 	ctx, stop := s.quorum.whileActive(ctx)
 	defer stop()
-	ctx, done, err := s.begin(ctx, readers)
+	ctx, done, err := s.acquireSlot(ctx, readers)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +243,7 @@ func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	r := kmsg.NewPtrDescribeQuorumRequest()
 	r.Version = r.MaxVersion()
 	r.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	answer, _, err := s.quorum.ask(ctx, r)
+	answer, _, err := s.quorum.askController(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +305,7 @@ func (s *Store) ControllerAddresses() map[int32]string {
 func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error {
 	r := kmsg.NewPtrRemoveRaftVoterRequest()
 	r.ClusterID, r.VoterID, r.VoterDirectoryID = kmsg.StringPtr(s.Image().ClusterID()), node, directory
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return fmt.Errorf("remove controller %d: %w", node, err)
 	}
@@ -317,7 +317,7 @@ func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.
 func (s *Store) UnregisterController(ctx context.Context, id int32) error {
 	r := kmsg.NewPtrUnregisterControllerRequest()
 	r.ControllerID = id
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return err
 	}

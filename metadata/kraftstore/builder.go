@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// builder applies records of the log to a draft of the next image.
-type builder struct {
+// imageBuilder applies records of the log to a draft of the next image.
+type imageBuilder struct {
 	draft    *metadata.Draft
 	features []metadata.FeatureRange // the feature levels that this program supports
 	changed  bool                    // the image differs from the one before
@@ -19,12 +19,12 @@ type builder struct {
 	early map[protocol.UUID]map[int32]*metadata.Partition
 }
 
-func newBuilder(base *metadata.Image, features []metadata.FeatureRange) *builder {
-	return &builder{draft: metadata.NewDraft(base), features: features, early: map[protocol.UUID]map[int32]*metadata.Partition{}}
+func newBuilder(base *metadata.Image, features []metadata.FeatureRange) *imageBuilder {
+	return &imageBuilder{draft: metadata.NewDraft(base), features: features, early: map[protocol.UUID]map[int32]*metadata.Partition{}}
 }
 
 // apply applies one record.
-func (b *builder) apply(record kraftlog.Record) error {
+func (b *imageBuilder) apply(record kraftlog.Record) error {
 	b.changed = true
 	switch r := record.(type) {
 	case *kraftlog.Partition:
@@ -49,7 +49,7 @@ func (b *builder) apply(record kraftlog.Record) error {
 }
 
 // putPartition sets the whole state of a partition, or buffers it until all lower-numbered partitions have arrived.
-func (b *builder) putPartition(r *kraftlog.Partition) error {
+func (b *imageBuilder) putPartition(r *kraftlog.Partition) error {
 	topic := b.draft.Topic(r.TopicID)
 	if topic == nil || r.Number < 0 {
 		return fmt.Errorf("%w: partition %d of topic %s", metadata.ErrRecordDoesNotFit, r.Number, r.TopicID)
@@ -77,7 +77,7 @@ func (b *builder) putPartition(r *kraftlog.Partition) error {
 	return nil
 }
 
-func (b *builder) clearEligible(r *kraftlog.ClearEligible) error {
+func (b *imageBuilder) clearEligible(r *kraftlog.ClearEligible) error {
 	type change struct {
 		topic  protocol.UUID
 		number int32
@@ -103,7 +103,7 @@ func (b *builder) clearEligible(r *kraftlog.ClearEligible) error {
 }
 
 // finish returns the next image, and what differs from the one before.
-func (b *builder) finish(version int64) (*metadata.Image, *metadata.Delta, error) {
+func (b *imageBuilder) finish(version int64) (*metadata.Image, *metadata.Delta, error) {
 	for id, partitions := range b.early {
 		return nil, nil, fmt.Errorf("%w: topic %s has a gap in its partition numbers, with %d partitions after the gap", metadata.ErrRecordDoesNotFit, id, len(partitions))
 	}

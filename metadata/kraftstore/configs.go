@@ -82,7 +82,7 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	if len(sent) == 0 {
 		return results, nil
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	if len(sent) == 0 {
 		return results, nil
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 		}
 		r.Entries = append(r.Entries, entry)
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}

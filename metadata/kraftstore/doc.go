@@ -6,7 +6,7 @@
 //
 // A command that a client has asked for is sent in the name of that client, so the controller authorizes it too.
 //
-// The type [replica] turns the bytes of the log into images and does no I/O. The type [quorum] finds the active controller
+// The type [replica] turns the bytes of the log into images and does no I/O. The type [controllerTracker] finds the active controller
 // and keeps the connections to it.
 //
 // Every record of the log must be applied, so a record or a feature level that this program does not know stops the store

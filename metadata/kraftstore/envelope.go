@@ -17,8 +17,8 @@ import (
 // controllers know. A command that arrived under the broker's principal would bypass them, and would use up the broker's
 // controller_mutation_rate instead of the client's.
 
-// forwarded is a request that [send] puts into an Envelope.
-type forwarded struct {
+// forwardedRequest is a request that [send] puts into an Envelope.
+type forwardedRequest struct {
 	kmsg.Request
 	client metadata.Client
 }
@@ -37,7 +37,7 @@ func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, err
 	if len(r.AppendTo(nil)) > maxForwardBytes {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The request is larger than %d bytes.", maxForwardBytes)
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	return answer, err
 }
 
@@ -45,7 +45,7 @@ func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, err
 // EnvelopeResponse itself if the controller has refused the Envelope. The error is errAnswer if the controller has answered
 // with bytes that cannot be read: the command may have taken effect, and another attempt would get the same answer.
 func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
-	f, ok := r.(forwarded)
+	f, ok := r.(forwardedRequest)
 	if !ok {
 		return c.Request(ctx, r)
 	}
@@ -67,7 +67,7 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 }
 
 // envelope encodes the request and its client.
-func (f forwarded) envelope() *kmsg.EnvelopeRequest {
+func (f forwardedRequest) envelope() *kmsg.EnvelopeRequest {
 	e := kmsg.NewPtrEnvelopeRequest()
 	e.RequestData = kmsg.NewRequestFormatter(kmsg.FormatterClientID(f.client.ID)).AppendRequest(nil, f.Request, 0)[4:] // without the size
 
@@ -91,7 +91,7 @@ func (f forwarded) envelope() *kmsg.EnvelopeRequest {
 }
 
 // open decodes the response in an Envelope.
-func (f forwarded) open(data []byte) (kmsg.Response, error) {
+func (f forwardedRequest) open(data []byte) (kmsg.Response, error) {
 	answer := f.ResponseKind()
 	answer.SetVersion(f.GetVersion())
 	header := 4 // the correlation id

@@ -29,8 +29,8 @@ const (
 // metadataTopic is the id of the topic __cluster_metadata, which has one partition.
 var metadataTopic = [16]byte{15: 1}
 
-// follower copies the log from the active controller.
-type follower struct {
+// logFollower copies the log from the active controller.
+type logFollower struct {
 	*Store
 	replica *replica
 	ready   chan struct{} // closed and set to nil after the fetch that has published the first image
@@ -42,13 +42,13 @@ type fatalError struct{ error }
 
 func (e fatalError) Unwrap() error { return e.error }
 
-func (f *follower) run(ctx context.Context) {
+func (f *logFollower) run(ctx context.Context) {
 	f.notePosition()
 	failures, since := 0, time.Now()
 	for ctx.Err() == nil {
 		address := f.quorum.next()
 		served, err := f.followAt(ctx, address)
-		f.quorum.lost(address)
+		f.quorum.markLost(address)
 		var fatal fatalError
 		if errors.As(err, &fatal) {
 			f.logger.Error("Cannot replicate the metadata of the cluster", "controller", address, "err", err)
@@ -70,7 +70,7 @@ func (f *follower) run(ctx context.Context) {
 
 // followAt fetches from one controller until a fetch fails or the controller turns out not to be active. The result served
 // is true if at least one fetch succeeded.
-func (f *follower) followAt(ctx context.Context, address string) (served bool, err error) {
+func (f *logFollower) followAt(ctx context.Context, address string) (served bool, err error) {
 	dialing, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	conn, err := f.quorum.dial(dialing, address)
@@ -89,7 +89,7 @@ func (f *follower) followAt(ctx context.Context, address string) (served bool, e
 		}
 		if !served {
 			served = true
-			f.quorum.serves(address)
+			f.quorum.markActive(address)
 		}
 		if f.current && f.ready != nil {
 			close(f.ready)
@@ -99,7 +99,7 @@ func (f *follower) followAt(ctx context.Context, address string) (served bool, e
 }
 
 // fetch asks a controller once for records and applies them. The error is nil only if the controller is the active one.
-func (f *follower) fetch(ctx context.Context, conn Conn, epoch int32) error {
+func (f *logFollower) fetch(ctx context.Context, conn Conn, epoch int32) error {
 	answer, err := request(ctx, conn, f.fetchRequest(f.replica.position(), epoch))
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (f *follower) fetch(ctx context.Context, conn Conn, epoch int32) error {
 		return err
 	}
 	if p.CurrentLeader.LeaderEpoch >= 0 {
-		f.quorum.learn(p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, answer.(*kmsg.FetchResponse).Brokers)
+		f.quorum.noteLeader(p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, answer.(*kmsg.FetchResponse).Brokers)
 	}
 	if code := protocol.ErrorCode(p.ErrorCode); code != protocol.None {
 		return fmt.Errorf("fetch the metadata log: %w", code)
@@ -122,19 +122,19 @@ func (f *follower) fetch(ctx context.Context, conn Conn, epoch int32) error {
 			err = fatalError{err}
 		}
 	default:
-		err = f.take(p)
+		err = f.applyFetched(p)
 	}
 	f.notePosition()
 	return err
 }
 
-// take adds records to the replica and publishes the new image.
-func (f *follower) take(p *kmsg.FetchResponseTopicPartition) error {
+// applyFetched adds records to the replica and publishes the new image.
+func (f *logFollower) applyFetched(p *kmsg.FetchResponseTopicPartition) error {
 	if err := f.replica.add(p.RecordBatches); err != nil {
 		return fatalError{err}
 	}
 	id, _ := f.quorum.leader()
-	delta, err := f.replica.advance(p.HighWatermark, id)
+	delta, err := f.replica.applyCommitted(p.HighWatermark, id)
 	if err != nil {
 		return fatalError{err}
 	}
@@ -150,13 +150,13 @@ func (f *follower) take(p *kmsg.FetchResponseTopicPartition) error {
 	default:
 		return nil // publish no image until the replica has caught up with the high watermark
 	}
-	f.advanced(f.replica.applied)
+	f.noteApplied(f.replica.applied)
 	return nil
 }
 
 // readSnapshot replaces the replica with the snapshot that ends at the given position. The controller sends a snapshot when
 // the broker starts, and when the broker was away so long that the records it needs have been deleted.
-func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, epoch int32) error {
+func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position, epoch int32) error {
 	s, err := f.replica.beginSnapshot(end)
 	if err != nil {
 		return fatalError{err}
@@ -197,7 +197,7 @@ func (f *follower) readSnapshot(ctx context.Context, conn Conn, end position, ep
 	f.noteVoters()
 	if f.current {
 		f.publisher.Publish(metadata.Diff(f.Image(), next.image), next.image)
-		f.advanced(next.applied)
+		f.noteApplied(next.applied)
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func partitionOf(answer kmsg.Response) (*kmsg.FetchResponseTopicPartition, error
 	return &r.Topics[0].Partitions[0], nil
 }
 
-func (f *follower) notePosition() {
+func (f *logFollower) notePosition() {
 	at := f.replica.position()
 	f.fetchesAt.Store(&at)
 	committed := f.replica.start
@@ -259,7 +259,7 @@ func (f *follower) notePosition() {
 }
 
 // noteVoters records the controller addresses from the newest voters record in the log.
-func (f *follower) noteVoters() {
+func (f *logFollower) noteVoters() {
 	if f.replica.voters == nil {
 		return
 	}

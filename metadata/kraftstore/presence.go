@@ -3,10 +3,14 @@ package kraftstore
 import "context"
 
 // AwaitController returns nil once an active controller serves this broker. It returns an error if ctx ends first.
-func (s *Store) AwaitController(ctx context.Context) error { return s.quorum.await(ctx, true) }
+func (s *Store) AwaitController(ctx context.Context) error {
+	return s.quorum.awaitController(ctx, true)
+}
 
 // AwaitNoController returns nil once no active controller serves this broker. It returns an error if ctx ends first.
-func (s *Store) AwaitNoController(ctx context.Context) error { return s.quorum.await(ctx, false) }
+func (s *Store) AwaitNoController(ctx context.Context) error {
+	return s.quorum.awaitController(ctx, false)
+}
 
 // Committed returns how much of the log this broker knows to be committed: the epoch of the last such record, and the offset
 // after it. After Close, it covers every image that the store has published.
@@ -15,8 +19,8 @@ func (s *Store) Committed() (epoch int32, end int64) {
 	return at.epoch, at.offset
 }
 
-// await waits until a controller is active, or until none is.
-func (q *quorum) await(ctx context.Context, active bool) error {
+// awaitController waits until a controller is active, or until none is.
+func (q *controllerTracker) awaitController(ctx context.Context, active bool) error {
 	for {
 		q.mu.Lock()
 		is, changed := q.active != "", q.changed
@@ -34,10 +38,10 @@ func (q *quorum) await(ctx context.Context, active bool) error {
 
 // whileActive returns a context that also ends when no controller is active. It is for questions that this broker can answer
 // from its own image, so that operators can look at a cluster whose controllers are down.
-func (q *quorum) whileActive(ctx context.Context) (context.Context, context.CancelFunc) {
+func (q *controllerTracker) whileActive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		q.await(ctx, false)
+		q.awaitController(ctx, false)
 		cancel()
 	}()
 	return ctx, cancel

@@ -21,11 +21,11 @@ type Conn interface {
 	Close() error
 }
 
-// quorum finds the active controller and keeps the connections for commands to it.
+// controllerTracker finds the active controller and keeps the connections for commands to it.
 //
 // Only the goroutine that fetches the metadata log searches for the active controller: the controller that serves its
 // Fetch is the active one. Any other controller replies with the last leader it knows, which may have just died.
-type quorum struct {
+type controllerTracker struct {
 	dial func(ctx context.Context, address string) (Conn, error)
 
 	mu        sync.Mutex
@@ -42,12 +42,12 @@ type quorum struct {
 	busy      map[Conn]struct{}
 }
 
-func newQuorum(seeds []string, dial func(ctx context.Context, address string) (Conn, error)) *quorum {
-	return &quorum{dial: dial, addresses: seeds, seeds: len(seeds), leaderID: -1, changed: make(chan struct{}), busy: map[Conn]struct{}{}}
+func newQuorum(seeds []string, dial func(ctx context.Context, address string) (Conn, error)) *controllerTracker {
+	return &controllerTracker{dial: dial, addresses: seeds, seeds: len(seeds), leaderID: -1, changed: make(chan struct{}), busy: map[Conn]struct{}{}}
 }
 
 // next returns the address of the controller to follow, or the next one to try.
-func (q *quorum) next() string {
+func (q *controllerTracker) next() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.active != "" {
@@ -63,28 +63,28 @@ func (q *quorum) next() string {
 
 // setVoters records the controller addresses found in the metadata log. The configuration may list only some of the
 // controllers.
-func (q *quorum) setVoters(addresses []string) {
+func (q *controllerTracker) setVoters(addresses []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.addresses = append(q.addresses[:q.seeds:q.seeds], addresses...)
 }
 
 // leader returns the leader of the newest epoch that is known.
-func (q *quorum) leader() (id, epoch int32) {
+func (q *controllerTracker) leader() (id, epoch int32) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.leaderID, q.epoch
 }
 
 // isActive reports whether an active controller is known and is serving this broker's fetches.
-func (q *quorum) isActive() bool {
+func (q *controllerTracker) isActive() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.active != ""
 }
 
-// learn records the leader and epoch that a controller has reported.
-func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
+// noteLeader records the leader and epoch that a controller has reported.
+func (q *controllerTracker) noteLeader(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if epoch < q.epoch || epoch == q.epoch && q.leaderID >= 0 && q.leaderID != id {
@@ -104,8 +104,8 @@ func (q *quorum) learn(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 	q.epoch, q.leaderID, q.hint = epoch, id, address
 }
 
-// serves notes that the controller at an address has served a Fetch, so it is the active one.
-func (q *quorum) serves(address string) {
+// markActive notes that the controller at an address has served a Fetch, so it is the active one.
+func (q *controllerTracker) markActive(address string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.active != address {
@@ -113,8 +113,8 @@ func (q *quorum) serves(address string) {
 	}
 }
 
-// lost notes that the controller at an address does not answer or is not active any more.
-func (q *quorum) lost(address string) {
+// markLost notes that the controller at an address does not answer or is not active any more.
+func (q *controllerTracker) markLost(address string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.active == address {
@@ -124,7 +124,7 @@ func (q *quorum) lost(address string) {
 
 // setActive records the active controller and wakes the goroutines that wait for one. It closes the connections to the
 // previous controller, which may never answer the requests in flight. The caller must hold mu.
-func (q *quorum) setActive(address string) {
+func (q *controllerTracker) setActive(address string) {
 	q.active = address
 	close(q.changed)
 	q.changed = make(chan struct{})
@@ -142,7 +142,7 @@ func (q *quorum) setActive(address string) {
 const maxIdle = 4
 
 // connect returns a connection to the active controller. It waits until there is one.
-func (q *quorum) connect(ctx context.Context) (Conn, error) {
+func (q *controllerTracker) connect(ctx context.Context) (Conn, error) {
 	for {
 		q.mu.Lock()
 		address, changed := q.active, q.changed
@@ -160,7 +160,7 @@ func (q *quorum) connect(ctx context.Context) (Conn, error) {
 		q.mu.Unlock()
 		if address != "" {
 			c, err := q.dialUntil(ctx, changed, address)
-			if err == nil && q.enter(c, address) {
+			if err == nil && q.registerConn(c, address) {
 				return c, nil
 			}
 			if err != nil && ctx.Err() != nil {
@@ -182,7 +182,7 @@ func (q *quorum) connect(ctx context.Context) (Conn, error) {
 
 // dialUntil connects to a controller. It gives up when the channel is closed, which means that the active controller has
 // changed.
-func (q *quorum) dialUntil(ctx context.Context, changed <-chan struct{}, address string) (Conn, error) {
+func (q *controllerTracker) dialUntil(ctx context.Context, changed <-chan struct{}, address string) (Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -197,8 +197,8 @@ func (q *quorum) dialUntil(ctx context.Context, changed <-chan struct{}, address
 
 var errClosed = errors.New("the connections to the controllers are closed")
 
-// enter registers a new connection. If the controller is no longer active, enter closes the connection and returns false.
-func (q *quorum) enter(c Conn, address string) bool {
+// registerConn registers a new connection. If the controller is no longer active, enter closes the connection and returns false.
+func (q *controllerTracker) registerConn(c Conn, address string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.active != address {
@@ -210,7 +210,7 @@ func (q *quorum) enter(c Conn, address string) bool {
 }
 
 // release gives a connection back. If it is broken, it is closed.
-func (q *quorum) release(c Conn, broken bool) {
+func (q *controllerTracker) release(c Conn, broken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	_, known := q.busy[c]
@@ -222,7 +222,7 @@ func (q *quorum) release(c Conn, broken bool) {
 	q.idle = append(q.idle, c)
 }
 
-func (q *quorum) close() {
+func (q *controllerTracker) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
@@ -236,12 +236,12 @@ const retryPause = 50 * time.Millisecond
 // attempt if the request is larger than it accepts. The limit is above maxIdle, because idle connections may all be closed.
 const maxBroken = maxIdle + 6
 
-// ask sends a request to the active controller and returns its answer. If the connection breaks or the controller is no
+// askController sends a request to the active controller and returns its answer. If the connection breaks or the controller is no
 // longer active, ask retries with the next active controller until ctx ends. After a retry, mayRepeat is true: an earlier
 // attempt may have taken effect without being acknowledged, so the answer may say that there was nothing left to do. A
 // client's command also ends after maxBroken broken connections.
-func (q *quorum) ask(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	_, ofClient := r.(forwarded)
+func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
+	_, ofClient := r.(forwardedRequest)
 	for broken := 0; ; {
 		if ctx.Err() != nil || ofClient && broken == maxBroken {
 			return nil, mayRepeat, protocol.ErrRequestTimedOut

@@ -127,10 +127,10 @@ func (r *replica) add(records []byte) error {
 	}
 }
 
-// advance applies the records below the high watermark. leaderID is the active controller. The returned delta is nil if the
+// applyCommitted applies the records below the high watermark. leaderID is the active controller. The returned delta is nil if the
 // image does not change.
-func (r *replica) advance(highWatermark int64, leaderID int32) (delta *metadata.Delta, err error) {
-	var b *builder
+func (r *replica) applyCommitted(highWatermark int64, leaderID int32) (delta *metadata.Delta, err error) {
+	var b *imageBuilder
 	applied, count := r.applied, 0
 	for ; count < len(r.held) && r.held[count].end().offset <= highWatermark; count++ {
 		if b == nil {
@@ -164,7 +164,7 @@ func (r *replica) advance(highWatermark int64, leaderID int32) (delta *metadata.
 }
 
 // read applies the records of a batch, starting at the given offset.
-func (r *replica) read(batch *heldBatch, from int64, b *builder) error {
+func (r *replica) read(batch *heldBatch, from int64, b *imageBuilder) error {
 	return protocol.WalkRecords(batch.bytes, &batch.header, &r.buf, func(record *protocol.Record) error {
 		if record.Offset < from {
 			return nil
@@ -192,7 +192,7 @@ func (r *replica) readControl(record *protocol.Record) error {
 // the middle of a batch.
 type snapshot struct {
 	replica *replica // the replica being built
-	builder *builder
+	builder *imageBuilder
 	rest    []byte // an incomplete batch left over from the last part
 }
 

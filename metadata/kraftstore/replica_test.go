@@ -33,7 +33,7 @@ func (r *replica) take(t *testing.T, highWatermark int64, batches ...[]byte) *me
 			t.Fatal(err)
 		}
 	}
-	delta, err := r.advance(highWatermark, 1)
+	delta, err := r.applyCommitted(highWatermark, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +234,7 @@ func TestUnknownMetadataIsRefused(t *testing.T) {
 		if err := r.add(batchOf(0, 1, test.record)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.advance(1, 1); !errors.Is(err, test.err) || !strings.Contains(err.Error(), test.text) {
+		if _, err := r.applyCommitted(1, 1); !errors.Is(err, test.err) || !strings.Contains(err.Error(), test.text) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -242,7 +242,7 @@ func TestUnknownMetadataIsRefused(t *testing.T) {
 	if err := r.add(batchOf(0, 1, topicRecord("a", a), partitionRecord(a, 1, []int32{1}, []int32{1}, 1))); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.advance(2, 1); !errors.Is(err, metadata.ErrRecordDoesNotFit) {
+	if _, err := r.applyCommitted(2, 1); !errors.Is(err, metadata.ErrRecordDoesNotFit) {
 		t.Errorf("a missing partition: %v", err)
 	}
 	broken := batchOf(0, 1, noOpRecord)

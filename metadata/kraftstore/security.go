@@ -32,7 +32,7 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 		mention(u.User)
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, e
 			ResourcePatternType: kmsg.ACLResourcePatternType(a.PatternType), Principal: a.Principal, Host: a.Host,
 			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission)})
 	}
-	answer, _, err := s.command(ctx, r)
+	answer, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 			Operation: kmsg.ACLOperation(f.Operation), PermissionType: kmsg.ACLPermissionType(f.Permission)})
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}

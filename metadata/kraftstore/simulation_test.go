@@ -147,7 +147,7 @@ func (l *quorumLog) serve(r *replica, most int) (*replica, error) {
 	if err := r.add(records); err != nil {
 		return nil, err
 	}
-	_, err := r.advance(l.highWatermark, 1)
+	_, err := r.applyCommitted(l.highWatermark, 1)
 	return r, err
 }
 

@@ -45,9 +45,9 @@ type Store struct {
 	opts      Options
 	logger    *slog.Logger
 	publisher *metadata.Publisher
-	quorum    *quorum
+	quorum    *controllerTracker
 	decider   *controller.Controller // only used to check broker settings
-	turns     *turns
+	turns     *commandSlots
 	// commandTimeout limits the duration of every client command, even if the caller sets no deadline.
 	commandTimeout time.Duration
 	failed         chan error
@@ -94,7 +94,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	following, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	ready := make(chan struct{})
-	s.wg.Go(func() { (&follower{Store: s, replica: log, ready: ready}).run(following) })
+	s.wg.Go(func() { (&logFollower{Store: s, replica: log, ready: ready}).run(following) })
 	select {
 	case <-ready:
 		return s, nil
@@ -125,8 +125,8 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// advanced records that the image contains the records up to an offset, and wakes the callers of waitApplied.
-func (s *Store) advanced(offset int64) {
+// noteApplied records that the image contains the records up to an offset, and wakes the callers of waitApplied.
+func (s *Store) noteApplied(offset int64) {
 	if s.applied.Load() >= offset {
 		return
 	}
@@ -160,7 +160,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		request := s.fetchRequest(at, epoch)
 		// Fetch without a replica id: the controllers need not track the position of this request.
 		request.ReplicaState.ID, request.MaxWaitMillis, request.MaxBytes = -1, 0, 1
-		answer, _, err := s.quorum.ask(ctx, request)
+		answer, _, err := s.quorum.askController(ctx, request)
 		if err != nil {
 			return commandError(err)
 		}
@@ -179,17 +179,17 @@ func (s *Store) catchUp(ctx context.Context) error {
 	}
 }
 
-// command sends a command of a client to the controller and returns its answer when the image shows its effects. The result
+// runCommand sends a command of a client to the controller and returns its answer when the image shows its effects. The result
 // mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect. If ctx has an
 // [metadata.Client], the command is sent in the name of that client.
-func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	ctx, done, err := s.begin(ctx, senderOf(ctx, thisBroker))
+func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
+	ctx, done, err := s.acquireSlot(ctx, senderOf(ctx, thisBroker))
 	if err != nil {
 		return nil, false, err
 	}
 	defer done()
 	if client, ok := metadata.ClientOf(ctx); ok {
-		r = forwarded{r, client}
+		r = forwardedRequest{r, client}
 	}
 	answer, mayRepeat, err = s.ownCommand(ctx, r)
 	if refused, ok := answer.(*kmsg.EnvelopeResponse); ok {
@@ -198,15 +198,15 @@ func (s *Store) command(ctx context.Context, r kmsg.Request) (answer kmsg.Respon
 	return answer, mayRepeat, err
 }
 
-// begin waits for a slot for one command of a sender. The returned context ends after commandTimeout at the
+// acquireSlot waits for a slot for one command of a sender. The returned context ends after commandTimeout at the
 // latest, because a controller may never answer a request, for example one that is larger than it accepts. The caller must
 // call done.
-func (s *Store) begin(ctx context.Context, from sender) (_ context.Context, done func(), err error) {
+func (s *Store) acquireSlot(ctx context.Context, from sender) (_ context.Context, done func(), err error) {
 	if ctx.Err() != nil {
 		return nil, nil, protocol.ErrRequestTimedOut
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
-	free, ok := s.turns.take(ctx, from)
+	free, ok := s.turns.acquire(ctx, from)
 	if !ok {
 		cancel()
 		return nil, nil, protocol.ErrRequestTimedOut
@@ -216,7 +216,7 @@ func (s *Store) begin(ctx context.Context, from sender) (_ context.Context, done
 
 // refresh is like catchUp, but for a client command: it first waits for a slot.
 func (s *Store) refresh(ctx context.Context) error {
-	ctx, done, err := s.begin(ctx, senderOf(ctx, readers))
+	ctx, done, err := s.acquireSlot(ctx, senderOf(ctx, readers))
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func (s *Store) refresh(ctx context.Context) error {
 
 // ownCommand is like command, but for the broker's own requests. It needs no slot, so clients cannot delay it.
 func (s *Store) ownCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	answer, mayRepeat, err = s.quorum.ask(ctx, r)
+	answer, mayRepeat, err = s.quorum.askController(ctx, r)
 	if err != nil {
 		return nil, mayRepeat, commandError(err)
 	}

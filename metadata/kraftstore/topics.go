@@ -70,7 +70,7 @@ func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		r.Topics = append(r.Topics, topic)
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +202,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 		wanted[t.Topic] = t.Count
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +249,7 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 			r.Topics = append(r.Topics, kmsg.ElectLeadersRequestTopic{Topic: name, Partitions: numbers[name]})
 		}
 	}
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -300,7 +300,7 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 		}
 		r.Topics[i].Partitions = append(r.Topics[i].Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.Partition, Replicas: a.Replicas})
 	}
-	answer, mayRepeat, err := s.command(ctx, r)
+	answer, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}

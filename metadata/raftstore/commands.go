@@ -27,8 +27,8 @@ type command[In, Out any] struct {
 	decide     func(c *decider, m *image, version int64, in In) (records, Out, error)
 }
 
-// none is the result of commands that return only an error.
-type none struct{}
+// noResult is the result of commands that return only an error.
+type noResult struct{}
 
 // Inputs of commands that take more than one value.
 type (
@@ -107,10 +107,10 @@ var (
 		func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		}}
-	unregisterBrokerCommand = &command[unregisterBroker, none]{12, true,
-		func(c *decider, m *image, _ int64, in unregisterBroker) (records, none, error) {
+	unregisterBrokerCommand = &command[unregisterBroker, noResult]{12, true,
+		func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
 			r, err := c.UnregisterBroker(m, in.ID)
-			return r, none{}, err
+			return r, noResult{}, err
 		}}
 	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{13, false,
 		func(c *decider, m *image, _ int64, in allocateIDs) (records, metadata.ProducerIDBlock, error) {
@@ -141,19 +141,19 @@ var (
 			r, out := c.DeleteACLs(m, in)
 			return r, out, nil
 		}}
-	createTokenCommand = &command[metadata.DelegationToken, none]{19, true,
-		func(c *decider, m *image, _ int64, in metadata.DelegationToken) (records, none, error) {
+	createTokenCommand = &command[metadata.DelegationToken, noResult]{19, true,
+		func(c *decider, m *image, _ int64, in metadata.DelegationToken) (records, noResult, error) {
 			r, err := c.CreateDelegationToken(m, in)
-			return r, none{}, err
+			return r, noResult{}, err
 		}}
-	setTokenExpiryCommand = &command[setTokenExpiry, none]{20, true,
-		func(c *decider, m *image, _ int64, in setTokenExpiry) (records, none, error) {
+	setTokenExpiryCommand = &command[setTokenExpiry, noResult]{20, true,
+		func(c *decider, m *image, _ int64, in setTokenExpiry) (records, noResult, error) {
 			r, err := c.SetDelegationTokenExpiry(m, in.ID, in.ExpiryTimestampMs)
-			return r, none{}, err
+			return r, noResult{}, err
 		}}
-	removeTokenCommand = &command[string, none]{21, true,
-		func(c *decider, m *image, _ int64, in string) (records, none, error) {
-			return c.RemoveDelegationToken(m, in), none{}, nil
+	removeTokenCommand = &command[string, noResult]{21, true,
+		func(c *decider, m *image, _ int64, in string) (records, noResult, error) {
+			return c.RemoveDelegationToken(m, in), noResult{}, nil
 		}}
 )
 
@@ -225,7 +225,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	if _, err := unregisterBrokerCommand.run(ctx, s, unregisterBroker{id}); err != nil || s.links == nil {
 		return err
 	}
-	err := s.removeNode(ctx, removal{Node: id})
+	err := s.removeNode(ctx, removeNodeRequest{Node: id})
 	if errors.Is(err, protocol.ErrVoterNotFound) || errors.Is(err, protocol.ErrInvalidRequest) {
 		return nil // the node is not a Raft member, or it is still running and so stays one
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// request is one command that is queued for, or being handled by, the deciding goroutine (see Store.decide).
+// request is one command that is queued for, or being handled by, the deciding goroutine (see Store.decisionLoop).
 type request struct {
 	ctx context.Context
 	// decide runs the command on the controller. The closure stores the command's result itself, and returns an error only
 	// if the whole command fails. The argument version is the lowest version that the image can have once the records are
 	// applied.
 	decide func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
-	// If everywhere is true, the response waits until all live brokers have applied the change, see [audience].
+	// If everywhere is true, the response waits until all live brokers have applied the change, see [applyTracker].
 	everywhere bool
 	err        error         // read after done is closed
 	done       chan struct{} // closed when the command is over
@@ -61,7 +61,7 @@ func (s *Store) run(ctx context.Context, everywhere bool, decide func(*controlle
 	case <-r.done:
 		return r.err
 	default:
-		return metadata.ErrClosed // the request was queued after Store.drain had run
+		return metadata.ErrClosed // the request was queued after Store.refuseWaitingCommands had run
 	}
 }
 
@@ -77,14 +77,14 @@ const (
 
 var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "The change is too large for the metadata log."}
 
-// decide is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
+// decisionLoop is the deciding goroutine. It takes commands in batches, and has the controller decide each batch based on
 // committed state. It also notices when this node becomes the leader. While this node is the leader of a cluster with
 // several brokers, it calls tick every second.
-func (s *Store) decide() {
+func (s *Store) decisionLoop() {
 	defer close(s.decided)
 	defer s.answering.Wait()
-	defer s.drain()
-	ticker := &alarm{timer: time.NewTimer(time.Hour)}
+	defer s.refuseWaitingCommands()
+	ticker := &leaderTicker{timer: time.NewTimer(time.Hour)}
 	ticker.timer.Stop()
 	defer ticker.timer.Stop()
 	nextBalance := time.Time{}
@@ -96,7 +96,7 @@ func (s *Store) decide() {
 		case leader := <-s.raft.LeaderCh():
 			s.leading = false
 			if leader {
-				s.activate()
+				s.becomeController()
 				nextBalance = s.now().Add(s.opts.RebalanceInterval)
 			}
 		case r := <-s.requests:
@@ -107,7 +107,7 @@ func (s *Store) decide() {
 			if balance {
 				nextBalance = s.now().Add(s.opts.RebalanceInterval)
 			}
-			s.excuse(time.Since(ticker.since)) // the timer fires late if this process was paused or starved of CPU
+			s.renewSessionsAfterPause(time.Since(ticker.since)) // the timer fires late if this process was paused or starved of CPU
 			if s.tick(balance) {
 				nextBalance = s.now()
 			}
@@ -122,15 +122,15 @@ func (s *Store) now() time.Time {
 	return time.Now()
 }
 
-// alarm wakes the deciding goroutine every second, but only while this node leads a cluster of several brokers. A single
+// leaderTicker wakes the deciding goroutine every second, but only while this node leads a cluster of several brokers. A single
 // node has no sessions to check and sleeps while it is idle.
-type alarm struct {
+type leaderTicker struct {
 	timer *time.Timer
 	set   bool
 	since time.Time // when the timer was started
 }
 
-func (a *alarm) arm(wanted bool) {
+func (a *leaderTicker) arm(wanted bool) {
 	switch {
 	case wanted && !a.set:
 		a.timer.Reset(time.Second)
@@ -141,8 +141,8 @@ func (a *alarm) arm(wanted bool) {
 	a.set = wanted
 }
 
-// drain refuses the commands that still wait when the store closes.
-func (s *Store) drain() {
+// refuseWaitingCommands refuses the commands that still wait when the store closes.
+func (s *Store) refuseWaitingCommands() {
 	for {
 		select {
 		case r := <-s.requests:
@@ -153,21 +153,21 @@ func (s *Store) drain() {
 	}
 }
 
-// activate makes this node the controller, once it has applied all earlier entries. Its first entry raises the controller
+// becomeController makes this node the controller, once it has applied all earlier entries. Its first entry raises the controller
 // epoch, so that any later entry that was decided in an earlier epoch is ignored.
-func (s *Store) activate() {
+func (s *Store) becomeController() {
 	lastContact := s.raft.LastContact() // last contact with the previous leader
 	if err := s.raft.Barrier(0).Error(); err != nil {
 		return // no longer leader, or closing
 	}
 	if err := s.machine.err(); err != nil {
-		s.start(err)
+		s.finishStart(err)
 		return
 	}
 	image := s.Image()
 	if image.ClusterID() != "" {
 		if err := s.checkClusterID(image); err != nil {
-			s.start(err)
+			s.finishStart(err)
 			return
 		}
 	}
@@ -175,7 +175,7 @@ func (s *Store) activate() {
 	if image.ClusterID() == "" {
 		initial, err := s.initialRecords()
 		if err != nil {
-			s.start(err)
+			s.finishStart(err)
 			return
 		}
 		records = append(records, initial...)
@@ -183,13 +183,13 @@ func (s *Store) activate() {
 	draft := metadata.NewDraft(image)
 	for _, r := range records {
 		if err := draft.Apply(r); err != nil {
-			s.start(err)
+			s.finishStart(err)
 			return
 		}
 	}
 	if err := s.propose(image, records); err != nil {
 		if s.isAlone() {
-			s.start(err)
+			s.finishStart(err)
 		}
 		return
 	}
@@ -203,7 +203,7 @@ func (s *Store) activate() {
 			s.opts.Logger.Warn("cannot record the end of the metadata log", "dir", s.opts.Dir, "err", err)
 		}
 	})
-	s.start(nil)
+	s.finishStart(nil)
 }
 
 // initialRecords returns the records with which a new cluster begins.
@@ -227,9 +227,9 @@ func (s *Store) newUUID() protocol.UUID {
 	return protocol.NewUUID()
 }
 
-// batch is a group of commands whose records are proposed as one entry. Each command is decided on the state that the
+// commandBatch is a group of commands whose records are proposed as one entry. Each command is decided on the state that the
 // earlier commands in the batch produce.
-type batch struct {
+type commandBatch struct {
 	base *metadata.Image
 	// head is the base image plus all records decided so far, except those that are still in the draft field.
 	head    *metadata.Image
@@ -250,9 +250,9 @@ func (s *Store) decideBatch(first *request) {
 		first.finish(protocol.ErrUnknownServerError)
 		return
 	}
-	s.audience.report(s.controller)
+	s.audience.reportVersions(s.controller)
 	image := s.Image()
-	b := &batch{base: image, head: image, encoded: s.scratch[:0]}
+	b := &commandBatch{base: image, head: image, encoded: s.scratch[:0]}
 	s.decideOne(b, first)
 	for more := true; more && len(b.decided) < maxBatchCommands && b.count < maxBatchRecords && len(b.encoded) < maxBatchBytes; {
 		select {
@@ -292,7 +292,7 @@ func (s *Store) decideBatch(first *request) {
 }
 
 // decideOne adds one command to the batch, or fails it at once if its context has ended.
-func (s *Store) decideOne(b *batch, r *request) {
+func (s *Store) decideOne(b *commandBatch, r *request) {
 	if r.ctx.Err() != nil {
 		r.finish(protocol.ErrRequestTimedOut)
 		return
@@ -364,7 +364,7 @@ func (s *Store) proposeEncoded(base *metadata.Image, count int, encoded []byte) 
 	switch response := future.Response().(type) {
 	case uint64:
 		if !s.isAlone() {
-			s.audience.tell(committed{index: future.Index(), term: response})
+			s.audience.announceCommit(committedEntry{index: future.Index(), term: response})
 		}
 	case error:
 		var code protocol.ErrorCode
@@ -392,12 +392,12 @@ func (s *Store) proposalError(err error) error {
 }
 
 // controllerPause is the longest time that the controller may be stalled and still fence brokers for missing heartbeats.
-// After a longer stall, Store.excuse gives all brokers a fresh session.
+// After a longer stall, Store.renewSessionsAfterPause gives all brokers a fresh session.
 const controllerPause = 4 * time.Second
 
-// excuse gives all brokers a fresh session if the controller was stalled for longer than controllerPause. The controller
+// renewSessionsAfterPause gives all brokers a fresh session if the controller was stalled for longer than controllerPause. The controller
 // could not receive heartbeats in that time, so it would otherwise fence healthy brokers.
-func (s *Store) excuse(pause time.Duration) {
+func (s *Store) renewSessionsAfterPause(pause time.Duration) {
 	if pause > controllerPause {
 		s.opts.Logger.Warn("The controller was paused, so the sessions of all brokers are renewed", "pause", pause.Round(time.Millisecond).String())
 		s.controller.Activate(s.Image())
@@ -437,6 +437,6 @@ func (s *Store) proposeOwn(records []metadata.Record) bool {
 	if err == nil {
 		s.reportPresence(before, s.Image())
 	}
-	s.excuse(s.now().Sub(began))
+	s.renewSessionsAfterPause(s.now().Sub(began))
 	return err == nil
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
-// disk is the file system under raft-wal. It ensures that an append to the metadata log does not wait until unrelated files
+// walFS is the file system under raft-wal. It ensures that an append to the metadata log does not wait until unrelated files
 // are flushed. The append overwrites blocks that were written earlier, and fdatasync makes it durable. Allocating a new
 // block, or calling fsync, would make ext4 commit its journal, which first flushes the data appended to other files. With
 // gigabytes of unflushed partition data, that delayed each step of startup by a fifth of a second.
-type disk struct{ *walfs.FS }
+type walFS struct{ *walfs.FS }
 
-func newDisk() disk { return disk{walfs.New()} }
+func newDisk() walFS { return walFS{walfs.New()} }
 
 // Create implements types.VFS.
-func (d disk) Create(dir, name string, size uint64) (types.WritableFile, error) {
+func (d walFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	f, err := d.FS.Create(dir, name, size)
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (d disk) Create(dir, name string, size uint64) (types.WritableFile, error) 
 }
 
 // Delete implements types.VFS.
-func (d disk) Delete(dir, name string) error {
+func (d walFS) Delete(dir, name string) error {
 	if err := os.Remove(filepath.Join(dir, name)); err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (d disk) Delete(dir, name string) error {
 }
 
 // OpenWriter implements types.VFS.
-func (d disk) OpenWriter(dir, name string) (types.WritableFile, error) {
+func (d walFS) OpenWriter(dir, name string) (types.WritableFile, error) {
 	f, err := d.FS.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
@@ -86,16 +86,16 @@ func (f *diskFile) Sync() error {
 }
 
 // unsyncedDisk is the file system for Options.NoSync.
-type unsyncedDisk struct{ disk }
+type unsyncedDisk struct{ walFS }
 
 // Create implements types.VFS. It does not preallocate the file, because that only makes syncs faster.
 func (d unsyncedDisk) Create(dir, name string, _ uint64) (types.WritableFile, error) {
-	return unsynced(d.disk.Create(dir, name, 0))
+	return unsynced(d.walFS.Create(dir, name, 0))
 }
 
 // OpenWriter implements types.VFS.
 func (d unsyncedDisk) OpenWriter(dir, name string) (types.WritableFile, error) {
-	return unsynced(d.disk.OpenWriter(dir, name))
+	return unsynced(d.walFS.OpenWriter(dir, name))
 }
 
 func unsynced(f types.WritableFile, err error) (types.WritableFile, error) {

@@ -29,7 +29,7 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	for {
-		out, err := c.attempt(ctx, s, in)
+		out, err := c.sendToLeader(ctx, s, in)
 		if !errors.Is(err, protocol.ErrNotController) {
 			return out, err
 		}
@@ -50,8 +50,8 @@ func (s *Store) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// attempt sends the command to the current leader. ErrNotController means that the command was not applied.
-func (c *command[In, Out]) attempt(ctx context.Context, s *Store, in In) (out Out, err error) {
+// sendToLeader sends the command to the current leader. ErrNotController means that the command was not applied.
+func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (out Out, err error) {
 	address, id := s.raft.LeaderWithID()
 	if id == s.serverID() {
 		return c.decideHere(ctx, s, in)
@@ -104,7 +104,7 @@ func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out
 }
 
 // procedure returns the command's number, and the handler that executes the command when another node forwards it here.
-func (c *command[In, Out]) procedure() (procedureNumber, procedure) {
+func (c *command[In, Out]) procedure() (procedureNumber, rpcHandler) {
 	return c.number, func(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 		var in In
 		if err := decodeValue(body, &in); err != nil {
@@ -132,14 +132,14 @@ const (
 	removeProcedure procedureNumber = 103
 )
 
-// procedure handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
+// rpcHandler handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
 // values.
-type procedure func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
+type rpcHandler func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
 
-var procedures = func() map[procedureNumber]procedure {
-	all := map[procedureNumber]procedure{joinProcedure: serveJoin, serveProcedure: serveVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove}
+var procedures = func() map[procedureNumber]rpcHandler {
+	all := map[procedureNumber]rpcHandler{joinProcedure: serveJoin, serveProcedure: serveVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove}
 	for _, c := range []interface {
-		procedure() (procedureNumber, procedure)
+		procedure() (procedureNumber, rpcHandler)
 	}{
 		createTopicsCommand, deleteTopicsCommand, createPartitionsCommand, alterPartitionCommand, electLeadersCommand, reassignCommand,
 		assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,

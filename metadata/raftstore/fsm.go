@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// machine is the replicated state machine. It holds the image, and the last proposal of each node that was applied. Raft
+// stateMachine is the replicated state machine. It holds the image, and the last proposal of each node that was applied. Raft
 // calls its methods from one goroutine.
-type machine struct {
+type stateMachine struct {
 	publisher *metadata.Publisher
 	logger    *slog.Logger
 	origin    atomic.Pointer[Position] // see Store.Origin
@@ -37,24 +37,24 @@ type versionWaiter struct {
 	reached chan struct{}
 }
 
-func newMachine(logger *slog.Logger) *machine {
+func newMachine(logger *slog.Logger) *stateMachine {
 	image := metadata.EmptyImage()
-	return &machine{publisher: metadata.NewPublisher(image), logger: logger, image: image, requests: map[int32]requestID{}}
+	return &stateMachine{publisher: metadata.NewPublisher(image), logger: logger, image: image, requests: map[int32]requestID{}}
 }
 
 // err returns why the machine stopped, nil while it runs.
-func (m *machine) err() error {
+func (m *stateMachine) err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.broken
 }
 
 // Apply implements raft.FSM.
-func (m *machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
+func (m *stateMachine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
 
 // ApplyBatch implements raft.BatchingFSM. The response for each entry is either its term (a uint64) or an error. The whole
 // batch produces one image. The node that proposed an entry applies it in the same way as all other nodes.
-func (m *machine) ApplyBatch(logs []*raft.Log) []any {
+func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if err := m.err(); err != nil {
 		for i := range responses {
@@ -90,7 +90,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
-func (m *machine) publish(delta *metadata.Delta, image *metadata.Image) {
+func (m *stateMachine) publish(delta *metadata.Delta, image *metadata.Image) {
 	m.image = image
 	m.publisher.Publish(delta, image)
 	m.mu.Lock()
@@ -105,7 +105,7 @@ func (m *machine) publish(delta *metadata.Delta, image *metadata.Image) {
 }
 
 // waitFor returns when the published image has the version or a later one.
-func (m *machine) waitFor(ctx context.Context, version int64) error {
+func (m *stateMachine) waitFor(ctx context.Context, version int64) error {
 	m.mu.Lock()
 	if m.publisher.Image().Version() >= version {
 		m.mu.Unlock()
@@ -127,10 +127,10 @@ func (m *machine) waitFor(ctx context.Context, version int64) error {
 
 // applyEntry applies one entry to the draft. It skips a duplicate and rejects an entry from another controller epoch, both
 // without changing the draft. Any other failure stops the machine permanently.
-func (m *machine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool, err error) {
+func (m *stateMachine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool, err error) {
 	e, err := parseEntry(log.Data)
 	if err != nil {
-		return false, m.breaks(log.Index, err)
+		return false, m.failPermanently(log.Index, err)
 	}
 	if last := m.requests[e.request.node]; last.incarnation == e.request.incarnation && last.sequence >= e.request.sequence {
 		return false, nil // proposed twice, and applied the first time
@@ -140,15 +140,15 @@ func (m *machine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool
 	}
 	for _, r := range e.records {
 		if err := draft.Apply(r); err != nil {
-			return false, m.breaks(log.Index, err)
+			return false, m.failPermanently(log.Index, err)
 		}
 	}
 	m.requests[e.request.node] = e.request
 	return true, nil
 }
 
-// breaks stops the state machine permanently. It is called when a committed entry cannot be applied.
-func (m *machine) breaks(index uint64, err error) error {
+// failPermanently stops the state machine permanently. It is called when a committed entry cannot be applied.
+func (m *stateMachine) failPermanently(index uint64, err error) error {
 	err = fmt.Errorf("metadata entry %d: %w", index, err)
 	m.mu.Lock()
 	m.broken = err
@@ -158,7 +158,7 @@ func (m *machine) breaks(index uint64, err error) error {
 }
 
 // Snapshot implements raft.FSM. The image is immutable, so this copies nothing of it.
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.err(); err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // Restore implements raft.FSM.
-func (m *machine) Restore(src io.ReadCloser) error {
+func (m *stateMachine) Restore(src io.ReadCloser) error {
 	defer src.Close()
 	image, requests, err := readSnapshot(src)
 	if err != nil {

@@ -22,8 +22,8 @@ type Inherited struct {
 	Voters []int32
 }
 
-// candidate is a voter of a new cluster, and a possible choice for the node that creates the cluster.
-type candidate struct {
+// bootstrapCandidate is a voter of a new cluster, and a possible choice for the node that creates the cluster.
+type bootstrapCandidate struct {
 	node      int32
 	inherited *Inherited // nil if the node has no inherited metadata
 }
@@ -31,8 +31,8 @@ type candidate struct {
 // chooseFounder returns the node that creates the cluster: the one with the newest inherited metadata, with ties going to
 // the lowest id. It returns an error unless a majority of the old voters are present with their copies, because otherwise
 // committed changes could be missing.
-func chooseFounder(known []candidate) (int32, error) {
-	best := slices.MinFunc(known, func(a, b candidate) int {
+func chooseFounder(known []bootstrapCandidate) (int32, error) {
+	best := slices.MinFunc(known, func(a, b bootstrapCandidate) int {
 		return cmp.Or(-compareInherited(a.inherited, b.inherited), cmp.Compare(a.node, b.node))
 	})
 	if best.inherited == nil {

@@ -40,17 +40,17 @@ func TestFounderHasWhatWasCommitted(t *testing.T) {
 	all := []int32{1, 2, 3}
 	for _, test := range []struct {
 		name    string
-		known   []candidate
+		known   []bootstrapCandidate
 		founder int32 // 0 if refused
 	}{
-		{"nothing inherited", []candidate{{3, nil}, {1, nil}, {2, nil}}, 1},
-		{"equal copies", []candidate{{3, &Inherited{1, 5, all}}, {2, &Inherited{1, 5, all}}, {1, nil}}, 2},
-		{"a higher epoch wins over a longer log", []candidate{{1, &Inherited{1, 50, all}}, {2, &Inherited{2, 5, all}}, {3, &Inherited{1, 60, all}}}, 2},
-		{"a longer log of the same epoch", []candidate{{1, &Inherited{2, 4, all}}, {2, &Inherited{2, 5, all}}}, 2},
-		{"one of three copies", []candidate{{1, &Inherited{2, 4, all}}, {2, nil}, {3, nil}}, 0},
-		{"copies of brokers that had no vote do not count", []candidate{{1, &Inherited{2, 4, all}}, {4, &Inherited{2, 4, all}}, {5, &Inherited{2, 4, all}}}, 0},
-		{"a single node grows", []candidate{{1, nil}, {2, &Inherited{2, 4, []int32{2}}}, {3, nil}}, 2},
-		{"no voters are named", []candidate{{1, nil}, {2, &Inherited{2, 4, nil}}}, 2},
+		{"nothing inherited", []bootstrapCandidate{{3, nil}, {1, nil}, {2, nil}}, 1},
+		{"equal copies", []bootstrapCandidate{{3, &Inherited{1, 5, all}}, {2, &Inherited{1, 5, all}}, {1, nil}}, 2},
+		{"a higher epoch wins over a longer log", []bootstrapCandidate{{1, &Inherited{1, 50, all}}, {2, &Inherited{2, 5, all}}, {3, &Inherited{1, 60, all}}}, 2},
+		{"a longer log of the same epoch", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {2, &Inherited{2, 5, all}}}, 2},
+		{"one of three copies", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {2, nil}, {3, nil}}, 0},
+		{"copies of brokers that had no vote do not count", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {4, &Inherited{2, 4, all}}, {5, &Inherited{2, 4, all}}}, 0},
+		{"a single node grows", []bootstrapCandidate{{1, nil}, {2, &Inherited{2, 4, []int32{2}}}, {3, nil}}, 2},
+		{"no voters are named", []bootstrapCandidate{{1, nil}, {2, &Inherited{2, 4, nil}}}, 2},
 	} {
 		founder, err := chooseFounder(test.known)
 		if founder != test.founder || (err != nil) != (test.founder == 0) {

@@ -58,8 +58,8 @@ type hello struct {
 	To        string // the name of the wanted node; empty accepts any node at the address
 }
 
-// welcome answers a hello. After an error the connection is closed.
-type welcome struct {
+// helloResponse answers a hello. After an error the connection is closed.
+type helloResponse struct {
 	Err       error
 	Name      string // Raft name of the node that answers
 	ClusterID string
@@ -84,19 +84,19 @@ func splitAddress(a raft.ServerAddress) (name, hostPort string) {
 	return name, hostPort
 }
 
-// links manages this node's connections to other nodes.
-type links struct {
+// nodeConnections manages this node's connections to other nodes.
+type nodeConnections struct {
 	network Network
 	// The function greeting returns this node's description of itself. The function check returns an error if this node
 	// refuses a hello.
-	greeting func() welcome
+	greeting func() helloResponse
 	check    func(hello) error
-	learn    func(welcome) bool // reports whether a refused hello is worth another try
-	called   func(from string)  // called for each Raft connection that another node opens
+	learn    func(helloResponse) bool // reports whether a refused hello is worth another try
+	called   func(from string)        // called for each Raft connection that another node opens
 	serve    func(ctx context.Context, from string, c callFrame) replyFrame
 	raftIn   chan net.Conn // passes accepted Raft connections to Raft's transport
 	patience time.Duration // how long to wait for a node that does not accept a connection
-	parking  parking
+	parking  parkedConns
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -106,23 +106,23 @@ type links struct {
 	// The function configured returns the address that the configuration has for a node, empty if it has none.
 	configured func(name string) string
 
-	rights rights
+	rights peerAccess
 
 	mu    sync.Mutex
-	open  map[net.Conn]struct{} // connections that this node serves; links.close closes them
+	open  map[net.Conn]struct{} // connections that this node serves; nodeConnections.close closes them
 	idle  map[string][]*callConn
 	found map[string]string // by name: the address at which a node last answered
 	ended bool
 }
 
-func newLinks(network Network) *links {
-	l := &links{network: network, called: func(string) {}, raftIn: make(chan net.Conn), open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
+func newLinks(network Network) *nodeConnections {
+	l := &nodeConnections{network: network, called: func(string) {}, raftIn: make(chan net.Conn), open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
 // start accepts connections until close.
-func (l *links) start() {
+func (l *nodeConnections) start() {
 	l.wg.Go(func() {
 		for {
 			conn, err := l.network.Accept()
@@ -133,12 +133,12 @@ func (l *links) start() {
 				conn.Close()
 				return
 			}
-			l.wg.Go(func() { l.answer(conn) })
+			l.wg.Go(func() { l.serveIncoming(conn) })
 		}
 	})
 }
 
-func (l *links) track(conn net.Conn) bool {
+func (l *nodeConnections) track(conn net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.ended {
@@ -147,14 +147,14 @@ func (l *links) track(conn net.Conn) bool {
 	return !l.ended
 }
 
-func (l *links) forget(conn net.Conn) {
+func (l *nodeConnections) untrack(conn net.Conn) {
 	l.mu.Lock()
 	delete(l.open, conn)
 	l.mu.Unlock()
 }
 
 // close ends all connections except Raft's own. The owner of the Network closes the Network afterwards.
-func (l *links) close() {
+func (l *nodeConnections) close() {
 	l.cancel()
 	l.mu.Lock()
 	l.ended = true
@@ -182,10 +182,10 @@ func (l *links) close() {
 	l.parking.close()
 }
 
-// answer serves a connection that another node has opened: it answers the hello, and then gives the connection to Raft,
+// serveIncoming serves a connection that another node has opened: it answers the hello, and then gives the connection to Raft,
 // parks it, or serves calls on it.
-func (l *links) answer(conn net.Conn) {
-	defer l.forget(conn)
+func (l *nodeConnections) serveIncoming(conn net.Conn) {
+	defer l.untrack(conn)
 	conn.SetDeadline(time.Now().Add(helloTimeout))
 	var h hello
 	if err := readMessage(conn, maxHelloBytes, &h); err != nil {
@@ -199,7 +199,7 @@ func (l *links) answer(conn net.Conn) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	l.rights.note(h.From, conn)
+	l.rights.noteLogin(h.From, conn)
 	if h.Kind == raftLink {
 		l.called(h.From)
 		select {
@@ -227,7 +227,7 @@ func (l *links) answer(conn net.Conn) {
 }
 
 // serveOne carries out a call and answers it. It returns false if the connection cannot be used for further calls.
-func (l *links) serveOne(conn net.Conn, from string, c callFrame) bool {
+func (l *nodeConnections) serveOne(conn net.Conn, from string, c callFrame) bool {
 	l.mu.Lock()
 	if l.ended {
 		l.mu.Unlock()
@@ -247,7 +247,7 @@ func (l *links) serveOne(conn net.Conn, from string, c callFrame) bool {
 // The address in the metadata may be out of date. If most controllers have new addresses, they cannot elect the leader
 // that would update the metadata. So dial also tries the address where the node last answered and the one in the
 // configuration. A wrong address does no harm, because a node refuses a hello that is meant for another node.
-func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (conn net.Conn, w welcome, err error) {
+func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (conn net.Conn, w helloResponse, err error) {
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
 	for i, address := range addresses {
@@ -255,7 +255,7 @@ func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (co
 			conn, w, err = l.dialInTime(ctx, len(addresses)-i, kind, name, address)
 		}
 		if err == nil {
-			l.note(name, w.Name, address)
+			l.noteAddress(name, w.Name, address)
 		}
 		if err == nil || w.Name != "" && w.Name == name { // the right node answered, so a refusal is final
 			break
@@ -266,7 +266,7 @@ func (l *links) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (co
 
 // addresses returns the addresses at which to try a node: where it last answered, then the configured address, then the
 // one in the metadata.
-func (l *links) addresses(name, hostPort string) []string {
+func (l *nodeConnections) addresses(name, hostPort string) []string {
 	if name == "" || hostPort == "" {
 		return []string{hostPort}
 	}
@@ -281,10 +281,10 @@ func (l *links) addresses(name, hostPort string) []string {
 	return slices.DeleteFunc(list, func(address string) bool { return address == "" })
 }
 
-// note records the address at which a node has answered. The argument asked is the node name that was dialed, or empty if
+// noteAddress records the address at which a node has answered. The argument asked is the node name that was dialed, or empty if
 // any node was acceptable. Such an address may be shared by several nodes, so it never replaces an address that is already
 // recorded.
-func (l *links) note(asked, name, address string) {
+func (l *nodeConnections) noteAddress(asked, name, address string) {
 	if address == "" {
 		return
 	}
@@ -297,7 +297,7 @@ func (l *links) note(asked, name, address string) {
 
 // dialInTime is like dialOnce, but if several addresses remain to be tried (shares > 1), it uses only an equal share of
 // the time until ctx's deadline.
-func (l *links) dialInTime(ctx context.Context, shares int, kind uint8, name, hostPort string) (net.Conn, welcome, error) {
+func (l *nodeConnections) dialInTime(ctx context.Context, shares int, kind uint8, name, hostPort string) (net.Conn, helloResponse, error) {
 	if deadline, ok := ctx.Deadline(); ok && shares > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(shares))
@@ -306,9 +306,9 @@ func (l *links) dialInTime(ctx context.Context, shares int, kind uint8, name, ho
 	return l.dialOnce(ctx, kind, name, hostPort)
 }
 
-func (l *links) dialOnce(ctx context.Context, kind uint8, name, hostPort string) (net.Conn, welcome, error) {
-	if err := l.rights.of(name); err != nil {
-		return nil, welcome{}, err
+func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPort string) (net.Conn, helloResponse, error) {
+	if err := l.rights.checkAllowed(name); err != nil {
+		return nil, helloResponse{}, err
 	}
 	var conn net.Conn
 	var err error
@@ -318,7 +318,7 @@ func (l *links) dialOnce(ctx context.Context, kind uint8, name, hostPort string)
 		conn, err = l.network.Dial(ctx, hostPort)
 	}
 	if err != nil {
-		return nil, welcome{}, err
+		return nil, helloResponse{}, err
 	}
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -327,7 +327,7 @@ func (l *links) dialOnce(ctx context.Context, kind uint8, name, hostPort string)
 	conn.SetDeadline(deadline)
 	us := l.greeting()
 	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name}
-	var w welcome
+	var w helloResponse
 	if err = writeMessage(conn, &h); err == nil {
 		err = readMessage(conn, maxHelloBytes, &w)
 	}
@@ -366,13 +366,13 @@ type callConn struct {
 var errNotSent = errors.New("not sent")
 
 // call runs a procedure on the node at the given address. ctx must have a deadline.
-func (l *links) call(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
+func (l *nodeConnections) call(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
 	var reply replyFrame
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return reply, fmt.Errorf("%w: a call without a deadline", errNotSent)
 	}
-	c, err := l.take(ctx, to)
+	c, err := l.idleOrNewConn(ctx, to)
 	if err != nil {
 		return reply, fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -386,12 +386,12 @@ func (l *links) call(ctx context.Context, to raft.ServerAddress, procedure proce
 		c.Close()
 		return reply, errors.Join(err, ctx.Err())
 	}
-	l.keep(to, c)
+	l.putIdle(to, c)
 	return reply, nil
 }
 
-// take returns an idle connection that is still open, or a new one.
-func (l *links) take(ctx context.Context, to raft.ServerAddress) (*callConn, error) {
+// idleOrNewConn returns an idle connection that is still open, or a new one.
+func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddress) (*callConn, error) {
 	for {
 		l.mu.Lock()
 		conns := l.idle[string(to)]
@@ -425,7 +425,7 @@ func (c *callConn) isQuiet() bool {
 	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
-func (l *links) keep(to raft.ServerAddress, c *callConn) {
+func (l *nodeConnections) putIdle(to raft.ServerAddress, c *callConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if conns := l.idle[string(to)]; !l.ended && len(conns) < maxIdleLinks {
@@ -470,7 +470,7 @@ func readMessage(r io.Reader, maxBytes int, value any) error {
 
 // raftStream gives Raft's transport its connections. It implements raft.StreamLayer.
 type raftStream struct {
-	links   *links
+	links   *nodeConnections
 	address raft.ServerAddress
 	closed  chan struct{}
 	once    sync.Once
@@ -506,7 +506,7 @@ func (a raftAddr) String() string { return string(a) }
 
 // checkHello returns an error if this node refuses a hello.
 func (s *Store) checkHello(h hello) error {
-	us := s.greeting()
+	us := s.selfDescription()
 	switch {
 	case h.Version != linkVersion:
 		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s uses version %d of the inter-node protocol, but node %s uses version %d.", h.From, h.Version, us.Name, linkVersion)

@@ -65,13 +65,13 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 	self := raft.Server{Suffrage: raft.Voter, ID: s.serverID(), Address: s.transport.LocalAddr()}
 	voters = []raft.Server{self}
 	named := false // this node is one of the voters
-	known := []candidate{{s.opts.NodeID, s.inherited}}
+	known := []bootstrapCandidate{{s.opts.NodeID, s.inherited}}
 	for _, v := range s.opts.Voters {
 		if s.isSelf(v) {
 			named = true
 			continue
 		}
-		w, err := s.greet(ctx, v.Address)
+		w, err := s.sendHello(ctx, v.Address)
 		var refused *protocol.Error
 		switch {
 		case errors.As(err, &refused):
@@ -89,7 +89,7 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 		if v.NodeID >= 0 && node != v.NodeID || node == s.opts.NodeID {
 			return nil, nil, fmt.Errorf("the node at %s has id %d, which is not what the configuration says", v.Address, node)
 		}
-		known = append(known, candidate{node, w.Inherited})
+		known = append(known, bootstrapCandidate{node, w.Inherited})
 		voters = append(voters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(w.Name), Address: nodeAddress(raft.ServerID(w.Name), v.Address)})
 	}
 	if missing != nil || !named {
@@ -115,8 +115,8 @@ func (s *Store) configuredAddress(name string) string {
 // isSelf reports whether a voter of the configuration is this node.
 func (s *Store) isSelf(v Voter) bool { return v.NodeID == s.opts.NodeID || v.Address == s.opts.Address }
 
-// greet connects to the node at an address and returns its description of itself.
-func (s *Store) greet(ctx context.Context, address string) (welcome, error) {
+// sendHello connects to the node at an address and returns its description of itself.
+func (s *Store) sendHello(ctx context.Context, address string) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.RequestTimeout)
 	defer cancel()
 	conn, w, err := s.links.dial(ctx, callLink, raft.ServerAddress(address))
@@ -127,10 +127,10 @@ func (s *Store) greet(ctx context.Context, address string) (welcome, error) {
 	return w, nil
 }
 
-// greeting returns this node's description of itself, for hellos and their answers.
-func (s *Store) greeting() welcome {
+// selfDescription returns this node's description of itself, for hellos and their answers.
+func (s *Store) selfDescription() helloResponse {
 	image := s.Image()
-	w := welcome{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited}
+	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited}
 	w.InCluster = s.inCluster.Load() || w.ClusterID != ""
 	w.Origin = s.Origin() // read last, because it is set first
 	if w.ClusterID != "" && !image.Recovery().IsZero() {
@@ -156,10 +156,10 @@ func clusterOf(id string) string {
 	return id
 }
 
-// learn lets a node without metadata adopt the recovery id from another node's answer. It reports whether this changes the
+// adoptRecoveryID lets a node without metadata adopt the recovery id from another node's answer. It reports whether this changes the
 // hello that the node sends, in which case a retry may succeed.
-func (s *Store) learn(other welcome) bool {
-	us := s.greeting()
+func (s *Store) adoptRecoveryID(other helloResponse) bool {
+	us := s.selfDescription()
 	if us.InCluster || us.ClusterID == other.ClusterID || clusterOf(us.ClusterID) != clusterOf(other.ClusterID) {
 		return false
 	}
@@ -207,7 +207,7 @@ func (s *Store) join() {
 				logged = time.Now()
 				s.opts.Logger.Error("The cluster refuses to let this node join", "err", refused)
 			}
-			s.start(refused) // makes Open fail, if it has not returned yet
+			s.finishStart(refused) // makes Open fail, if it has not returned yet
 		}
 		select {
 		case <-s.closing:
@@ -238,7 +238,7 @@ func (s *Store) askToJoin() error {
 	ctx, cancel := context.WithTimeout(s.links.ctx, joinTimeout)
 	defer cancel()
 	if s.IsLeader() {
-		return s.admit(ctx, request)
+		return s.addNode(ctx, request)
 	}
 	addresses := []raft.ServerAddress{s.leaderAddress()}
 	for _, v := range s.opts.Voters {
@@ -287,18 +287,18 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 		if out.Leader == "" {
 			return nil, protocol.ErrNotController
 		}
-	} else if err := s.admit(ctx, request); err != nil {
+	} else if err := s.addNode(ctx, request); err != nil {
 		return nil, err
 	} else {
-		s.audience.greet(raft.ServerID(request.Name))
+		s.audience.announceToNewNode(raft.ServerID(request.Name))
 	}
 	return appendValue(nil, reflect.ValueOf(&out).Elem()), nil
 }
 
-// admit adds a node to the cluster. The node starts as a non-voter and becomes a voter once it has the whole log, so that
+// addNode adds a node to the cluster. The node starts as a non-voter and becomes a voter once it has the whole log, so that
 // commits never wait for it. A node that comes back with a new disk replaces the old member with the same node id, unless
 // that member still answers.
-func (s *Store) admit(ctx context.Context, r joinRequest) error {
+func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
 	id := raft.ServerID(r.Name)
@@ -310,7 +310,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	known, voters := raft.Server{}, 0
 	for _, server := range s.servers() {
 		if other, _ := nodeOf(server.ID); other == node && server.ID != id {
-			if err := s.replace(ctx, server, r); err != nil {
+			if err := s.removeOldIdentity(ctx, server, r); err != nil {
 				return err
 			}
 			continue
@@ -326,11 +326,11 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	if isVoter && known.Address != address {
 		_, before := splitAddress(known.Address)
 		s.opts.Logger.Info("The address of a controller has changed", "node", node, "address", r.Address, "before", before)
-		return s.changed(s.raft.AddVoter(id, address, 0, configChangeTimeout))
+		return s.awaitConfigChange(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 	}
 	if !isVoter && known.Address != address {
 		s.opts.Logger.Info("A node joins the cluster", "node", node, "address", r.Address)
-		if err := s.changed(s.raft.AddNonvoter(id, address, 0, configChangeTimeout)); err != nil {
+		if err := s.awaitConfigChange(s.raft.AddNonvoter(id, address, 0, configChangeTimeout)); err != nil {
 			return err
 		}
 	}
@@ -342,24 +342,24 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	if err != nil || reply.Err != nil {
 		return protocol.ErrRequestTimedOut // the joining node will retry
 	}
-	return s.changed(s.raft.AddVoter(id, address, 0, configChangeTimeout))
+	return s.awaitConfigChange(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 }
 
-// replace removes a node's old identity, from before its disk was replaced, from Raft's configuration. It returns an error
+// removeOldIdentity removes a node's old identity, from before its disk was replaced, from Raft's configuration. It returns an error
 // if the old node still answers.
-func (s *Store) replace(ctx context.Context, old raft.Server, r joinRequest) error {
+func (s *Store) removeOldIdentity(ctx context.Context, old raft.Server, r joinRequest) error {
 	node, _ := nodeOf(old.ID)
 	_, hostPort := splitAddress(old.Address)
-	_, err := s.greet(ctx, string(old.Address)) // the address includes the name, so only the old node can accept
+	_, err := s.sendHello(ctx, string(old.Address)) // the address includes the name, so only the old node can accept
 	if old.ID == s.serverID() || err == nil {
 		return protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Node id %d is taken by the node at %s.", node, hostPort)
 	}
 	s.opts.Logger.Warn("A node has rejoined with a different disk", "node", node, "address", r.Address)
-	return s.changed(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
+	return s.awaitConfigChange(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
 }
 
-// removal asks the leader to remove a node from the cluster.
-type removal struct {
+// removeNodeRequest asks the leader to remove a node from the cluster.
+type removeNodeRequest struct {
 	Node      int32
 	Directory protocol.UUID // the node's directory id; zero matches any
 }
@@ -368,12 +368,12 @@ var errNodeRuns = protocol.Errorf(protocol.ErrInvalidRequest, "The node is runni
 
 // RemoveVoter implements metadata.QuorumStore.
 func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error {
-	return s.removeNode(ctx, removal{node, directory})
+	return s.removeNode(ctx, removeNodeRequest{node, directory})
 }
 
 // removeNode removes a node that is gone for good from the cluster, so that it no longer counts for majorities. If it
 // comes back, it joins as a new one.
-func (s *Store) removeNode(ctx context.Context, r removal) error {
+func (s *Store) removeNode(ctx context.Context, r removeNodeRequest) error {
 	if s.IsLeader() {
 		return s.remove(ctx, r)
 	}
@@ -388,7 +388,7 @@ func (s *Store) removeNode(ctx context.Context, r removal) error {
 
 // serveRemove handles a removal request from another node.
 func serveRemove(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
-	var r removal
+	var r removeNodeRequest
 	if err := decodeValue(body, &r); err != nil {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%v", err)
 	}
@@ -398,7 +398,7 @@ func serveRemove(ctx context.Context, s *Store, _ string, body []byte) ([]byte, 
 	return nil, s.remove(ctx, r)
 }
 
-func (s *Store) remove(ctx context.Context, r removal) error {
+func (s *Store) remove(ctx context.Context, r removeNodeRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
 	var names []string
@@ -412,12 +412,12 @@ func (s *Store) remove(ctx context.Context, r removal) error {
 		if server.ID == s.serverID() {
 			return errNodeRuns
 		}
-		if _, err := s.greet(ctx, string(server.Address)); err == nil {
+		if _, err := s.sendHello(ctx, string(server.Address)); err == nil {
 			return errNodeRuns
 		}
 		found = true
 		s.opts.Logger.Info("A node is permanently removed from the cluster", "node", node)
-		if err := s.changed(s.raft.RemoveServer(server.ID, 0, configChangeTimeout)); err != nil {
+		if err := s.awaitConfigChange(s.raft.RemoveServer(server.ID, 0, configChangeTimeout)); err != nil {
 			return err
 		}
 	}
@@ -432,8 +432,8 @@ func replicaKey(node int32, directory protocol.UUID) string {
 	return fmt.Sprintf("ReplicaKey(id=%d, directoryId=%s)", node, directory)
 }
 
-// changed waits for a change of Raft's configuration to complete.
-func (s *Store) changed(future raft.IndexFuture) error {
+// awaitConfigChange waits for a change of Raft's configuration to complete.
+func (s *Store) awaitConfigChange(future raft.IndexFuture) error {
 	if err := future.Error(); err != nil {
 		s.opts.Logger.Warn("The nodes of the cluster cannot be changed", "err", err)
 		return protocol.ErrRequestTimedOut // the change may have been applied; the caller retries

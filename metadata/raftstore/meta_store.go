@@ -151,8 +151,8 @@ func (s *metaStore) endLocked(index uint64) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, s.content.Stable[string(currentTermKey)]))
 }
 
-// noted returns an index that the log is known to have reached.
-func (s *metaStore) noted() uint64 {
+// knownIndex returns an index that the log is known to have reached.
+func (s *metaStore) knownIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.notedLocked()

@@ -21,7 +21,7 @@ type Position struct {
 	End   int64 // offset after the last record
 }
 
-// originNode is the node id under which machine.requests keeps the origin, as the last proposal that was applied from Apache
+// originNode is the node id under which stateMachine.requests keeps the origin, as the last proposal that was applied from Apache
 // Kafka's log: incarnation is the epoch, and sequence the end offset. Every snapshot carries it from there. No node has a
 // negative id.
 const originNode = -2
@@ -102,7 +102,7 @@ func Ask(ctx context.Context, network Network, address string, nodeID int32) (Pe
 	}
 	l := newLinks(network)
 	defer l.cancel()
-	l.greeting = func() welcome { return welcome{Name: string(nameOf(nodeID, protocol.UUID{}))} }
+	l.greeting = func() helloResponse { return helloResponse{Name: string(nameOf(nodeID, protocol.UUID{}))} }
 	conn, w, err := l.dialOnce(ctx, callLink, "", address)
 	if err != nil {
 		return Peer{}, err

@@ -23,14 +23,14 @@ const (
 	parkPoll       = 2 * time.Millisecond
 )
 
-// parking holds the connections that other nodes have parked here.
-type parking struct {
+// parkedConns holds the connections that other nodes have parked here.
+type parkedConns struct {
 	mu    sync.Mutex
 	conns map[string][]net.Conn // by the node's name
 }
 
 // park keeps a connection for later.
-func (p *parking) park(name string, conn net.Conn) {
+func (p *parkedConns) park(name string, conn net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.conns == nil {
@@ -46,7 +46,7 @@ func (p *parking) park(name string, conn net.Conn) {
 
 // take returns the newest parked connection of a node that can still be written to. If there is none, it waits for a
 // moment, because the node may be about to open one.
-func (p *parking) take(ctx context.Context, name string) (net.Conn, error) {
+func (p *parkedConns) take(ctx context.Context, name string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, parkPatience)
 	defer cancel()
 	for {
@@ -73,7 +73,7 @@ func (p *parking) take(ctx context.Context, name string) (net.Conn, error) {
 	}
 }
 
-func (p *parking) close() {
+func (p *parkedConns) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conns := range p.conns {
@@ -118,7 +118,7 @@ func (s *Store) parkAtVoters() {
 				_, err := conn.Read(make([]byte, 1))
 				count(address, -1)
 				if err != nil {
-					s.links.forget(conn)
+					s.links.untrack(conn)
 					conn.Close()
 					return
 				}
@@ -126,7 +126,7 @@ func (s *Store) parkAtVoters() {
 				case taken <- struct{}{}:
 				default:
 				}
-				s.links.answer(conn)
+				s.links.serveIncoming(conn)
 			})
 		}
 		if more {

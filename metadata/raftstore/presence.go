@@ -16,7 +16,7 @@ func (s *Store) reportPresence(before, after *metadata.Image) {
 			continue
 		}
 		if !b.Fenced {
-			s.opts.Logger.Info(fmt.Sprintf("Unfencing broker %d because it serves clients", b.ID), "partitionsWithoutLeader", leaderless(after))
+			s.opts.Logger.Info(fmt.Sprintf("Unfencing broker %d because it serves clients", b.ID), "partitionsWithoutLeader", countLeaderless(after))
 			continue
 		}
 		moved, lost := leadershipsLost(before, after, b.ID)
@@ -50,8 +50,8 @@ func leadershipsLost(before, after *metadata.Image, broker int32) (moved, lost i
 	return moved, lost
 }
 
-// leaderless counts the partitions without a leader.
-func leaderless(m *metadata.Image) (n int) {
+// countLeaderless counts the partitions without a leader.
+func countLeaderless(m *metadata.Image) (n int) {
 	for t := range m.Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader == metadata.NoLeader {

@@ -54,7 +54,7 @@ func (s *Store) LocalQuorum() metadata.Quorum {
 				replica.LastFetch = time.Now().UnixMilli()
 				replica.LastCaughtUp = replica.LastFetch
 			}
-		} else if c, ok := s.contacts.of(server.ID); ok {
+		} else if c, ok := s.contacts.latestResponse(server.ID); ok {
 			replica.LogEndOffset, replica.LastFetch = int64(c.lastIndex)+1, c.at.UnixMilli()
 			if !c.caughtUp.IsZero() {
 				replica.LastCaughtUp = c.caughtUp.UnixMilli()
@@ -91,8 +91,8 @@ func (s *Store) ControllerAddresses() map[int32]string {
 	return addresses
 }
 
-// contacts records, on the leader, the latest response of each follower.
-type contacts struct {
+// followerContacts records, on the leader, the latest response of each follower.
+type followerContacts struct {
 	store *Store
 
 	mu        sync.Mutex
@@ -107,8 +107,8 @@ type contact struct {
 	caughtUp  time.Time // when the follower last had every entry of the leader's log
 }
 
-// heard records the answer of a follower. Raft contacts each follower several times per heartbeat timeout.
-func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
+// recordResponse records the answer of a follower. Raft contacts each follower several times per heartbeat timeout.
+func (c *followerContacts) recordResponse(follower raft.ServerID, term, lastIndex uint64) {
 	node := c.store.running.Load()
 	if node == nil {
 		return
@@ -128,9 +128,9 @@ func (c *contacts) heard(follower raft.ServerID, term, lastIndex uint64) {
 	c.followers[follower] = now
 }
 
-// of returns the latest response of a follower. The boolean is false unless this node is the leader and the response is
+// latestResponse returns the latest response of a follower. The boolean is false unless this node is the leader and the response is
 // from the current term.
-func (c *contacts) of(follower raft.ServerID) (contact, bool) {
+func (c *followerContacts) latestResponse(follower raft.ServerID) (contact, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known, ok := c.followers[follower]

@@ -137,7 +137,7 @@ func (s *Stopped) Recover() error {
 
 // recoveredMachine wraps the state machine so that its snapshot contains the changes that a recovery requires.
 type recoveredMachine struct {
-	*machine
+	*stateMachine
 	node int32 // the surviving node
 }
 
@@ -155,7 +155,7 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 		case *metadata.PartitionsRecord:
 			r.Partitions = slices.Clone(r.Partitions)
 			for i, p := range r.Partitions {
-				r.Partitions[i] = m.recovered(p)
+				r.Partitions[i] = m.recoveredPartition(p)
 			}
 		}
 		return draft.Apply(r)
@@ -175,13 +175,13 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 		}
 	}
 	m.image, _ = draft.Finish(m.image.Version())
-	return m.machine.Snapshot()
+	return m.stateMachine.Snapshot()
 }
 
-// recovered returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone in
+// recoveredPartition returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone in
 // the ISR. If the lost nodes stayed in the ISR, this node would be removed from the ISR when it registers again, and the
 // records that it holds would be lost.
-func (m *recoveredMachine) recovered(p *metadata.Partition) *metadata.Partition {
+func (m *recoveredMachine) recoveredPartition(p *metadata.Partition) *metadata.Partition {
 	next := *p
 	next.LeaderEpoch += recoveryMargin
 	next.PartitionEpoch += recoveryMargin

@@ -58,12 +58,12 @@ func TestCommandsAreDoneThoughTheirNodeStops(t *testing.T) {
 func TestCallsAreAnsweredBeforeTheLinksClose(t *testing.T) {
 	network := &memoryNetwork{}
 	began := make(chan struct{})
-	var ends []*links
+	var ends []*nodeConnections
 	for _, address := range []string{"a:1", "b:1"} {
 		node := network.node(address)
 		l := newLinks(node)
 		l.patience = time.Minute
-		l.greeting, l.check = func() welcome { return welcome{} }, func(hello) error { return nil }
+		l.greeting, l.check = func() helloResponse { return helloResponse{} }, func(hello) error { return nil }
 		l.serve = func(ctx context.Context, _ string, _ callFrame) replyFrame {
 			close(began)
 			<-ctx.Done()

@@ -32,20 +32,20 @@ type Store struct {
 	raft    *raft.Raft
 	log     *wal.WAL
 	meta    *metaStore // the meta store of log; log.Close does not close it
-	machine *machine
+	machine *stateMachine
 	// links manages the connections to other nodes; it is nil if there is no Network. The next field is Raft's transport.
-	links     *links
+	links     *nodeConnections
 	transport raft.Transport
 	network   *raft.NetworkTransport // the transport that the field above wraps; nil if links is nil
-	audience  *audience
-	contacts  *contacts
-	inherited *Inherited    // result of Options.Inherited; set before links.start
+	audience  *applyTracker
+	contacts  *followerContacts
+	inherited *Inherited    // result of Options.Inherited; set before nodeConnections.start
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
 	decided   chan struct{} // closed when the deciding goroutine has ended and all commands are answered
 	failed    chan error    // holds the first failed write of the log
-	// requests is the queue of the deciding goroutine (see Store.decide). When it is full, callers wait until their
+	// requests is the queue of the deciding goroutine (see Store.decisionLoop). When it is full, callers wait until their
 	// context ends.
 	requests chan *request
 
@@ -95,7 +95,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.Controller.Voters = s.voterIDs
 	s.controller = controller.New(opts.Controller)
 	s.audience = newAudience(s)
-	s.contacts = &contacts{store: s, followers: map[raft.ServerID]contact{}}
+	s.contacts = &followerContacts{store: s, followers: map[raft.ServerID]contact{}}
 	s.alone.Store(opts.Network == nil)
 	err := s.openRaft(ctx)
 	close(s.opened)
@@ -106,7 +106,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open metadata store %s: %w", opts.Dir, err)
 	}
 	cancelWatch := s.machine.publisher.Subscribe(s.watchForCluster)
-	s.wg.Go(s.decide)
+	s.wg.Go(s.decisionLoop)
 	if s.links != nil {
 		s.wg.Go(s.join)
 		s.wg.Go(s.reportWaiting)
@@ -267,13 +267,13 @@ func (s *Store) connect(logger *raftLogger) {
 	}
 	s.links = newLinks(s.opts.Network)
 	s.links.patience, s.links.configured = s.opts.RequestTimeout, s.configuredAddress
-	s.links.greeting, s.links.check, s.links.learn, s.links.serve = s.greeting, s.checkHello, s.learn, s.serveCall
+	s.links.greeting, s.links.check, s.links.learn, s.links.serve = s.selfDescription, s.checkHello, s.adoptRecoveryID, s.serveCall
 	s.links.called = s.showLogin
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
 	})
-	s.transport = &patientTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.heard, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
+	s.transport = &patientTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 		node := s.running.Load()
 		return node == nil || node.State() == raft.Leader && node.CurrentTerm() == term &&
 			slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at })
@@ -321,7 +321,7 @@ var lastIndexKey = []byte("BarnabasLastIndex")
 // would treat that as the effect of a crash and continue, so topics would be forgotten and the broker would stop serving
 // their partitions. A real crash never removes an entry that was completely written.
 func (s *Store) checkLastIndex(snapshots raft.SnapshotStore) error {
-	had := s.meta.noted()
+	had := s.meta.knownIndex()
 	last, err := s.log.LastIndex()
 	if err != nil {
 		return err
@@ -432,7 +432,7 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 // watchForCluster unblocks Open on a follower, once the follower's image contains the cluster id.
 func (s *Store) watchForCluster(_ *metadata.Delta, image *metadata.Image) {
 	if !s.isAlone() && image.ClusterID() != "" {
-		s.start(s.checkClusterID(image))
+		s.finishStart(s.checkClusterID(image))
 	}
 }
 
@@ -443,8 +443,8 @@ func (s *Store) checkClusterID(image *metadata.Image) error {
 	return nil
 }
 
-// start unblocks Open, which fails with err if that is not nil. Only the first call has an effect.
-func (s *Store) start(err error) {
+// finishStart unblocks Open, which fails with err if that is not nil. Only the first call has an effect.
+func (s *Store) finishStart(err error) {
 	s.startOnce.Do(func() {
 		s.startErr = err
 		close(s.ready)
@@ -510,7 +510,7 @@ func (s *Store) Close() error {
 			}
 		}
 		close(s.closing)
-		s.start(errors.New("closed"))
+		s.finishStart(errors.New("closed"))
 		// Stop Raft first, so that any call on which the deciding goroutine is blocked fails.
 		err := s.raft.Shutdown().Error()
 		<-s.decided

@@ -81,10 +81,10 @@ func (s *Store) checkOthers(ctx context.Context) error {
 			continue
 		}
 		asking.Go(func() {
-			w, err := s.greet(ctx, v.Address)
+			w, err := s.sendHello(ctx, v.Address)
 			var refused *protocol.Error
 			if node, _ := nodeOf(raft.ServerID(w.Name)); node >= 0 && node < s.opts.NodeID && errors.As(err, &refused) &&
-				refused.Code == protocol.ErrInconsistentClusterID && clusterOf(w.ClusterID) != clusterOf(s.greeting().ClusterID) {
+				refused.Code == protocol.ErrInconsistentClusterID && clusterOf(w.ClusterID) != clusterOf(s.selfDescription().ClusterID) {
 				errs[i] = errors.New(reasonOf(v.Address, err))
 			}
 		})
@@ -96,14 +96,14 @@ func (s *Store) checkOthers(ctx context.Context) error {
 // isForming reports whether a new cluster is still being formed: neither this node nor any reachable configured controller
 // belongs to a cluster. A controller that refuses this node may belong to one, so a refusal gives false.
 func (s *Store) isForming() bool {
-	if s.greeting().InCluster {
+	if s.selfDescription().InCluster {
 		return false
 	}
 	for _, v := range s.opts.Voters {
 		if s.isSelf(v) {
 			continue
 		}
-		w, err := s.greet(s.links.ctx, v.Address)
+		w, err := s.sendHello(s.links.ctx, v.Address)
 		var dialed *net.OpError
 		isAway := errors.As(err, &dialed) && dialed.Op == "dial" || errors.Is(err, syscall.ECONNREFUSED)
 		if err != nil && !isAway || w.InCluster {
@@ -121,7 +121,7 @@ func (s *Store) describeVoters() string {
 	var asking sync.WaitGroup
 	for i, address := range addresses {
 		asking.Go(func() {
-			w, err := s.greet(s.links.ctx, address)
+			w, err := s.sendHello(s.links.ctx, address)
 			switch {
 			case err != nil:
 				answers[i] = address + ": " + reasonOf(address, err)

@@ -12,7 +12,7 @@ import (
 
 // travellers are the inputs and results of all commands, and the messages around them.
 func travellers() []reflect.Type {
-	types := []reflect.Type{reflect.TypeFor[hello](), reflect.TypeFor[welcome](), reflect.TypeFor[callFrame](), reflect.TypeFor[replyFrame](),
+	types := []reflect.Type{reflect.TypeFor[hello](), reflect.TypeFor[helloResponse](), reflect.TypeFor[callFrame](), reflect.TypeFor[replyFrame](),
 		reflect.TypeFor[joinRequest](), reflect.TypeFor[joinReply](), reflect.TypeFor[metadata.Quorum]()}
 	for _, c := range []any{createTopicsCommand, deleteTopicsCommand, createPartitionsCommand, alterPartitionCommand, electLeadersCommand,
 		reassignCommand, assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// First is the store that serves before the change.
-type First interface {
+// Source is the store that serves before the change.
+type Source interface {
 	metadata.QuorumStore
 	// AwaitController returns nil once a controller is active, and an error if ctx ends first.
 	AwaitController(ctx context.Context) error
@@ -22,7 +22,7 @@ type First interface {
 // may be called from any goroutine.
 type Store struct {
 	publisher   *metadata.Publisher
-	first       First
+	first       Source
 	unsubscribe func() // from the store that serves
 
 	retired    context.Context // ends when the first store stops serving
@@ -36,7 +36,7 @@ type Store struct {
 }
 
 // New returns a Store that first serves. The Store closes first.
-func New(first First) *Store {
+func New(first Source) *Store {
 	s := &Store{publisher: metadata.NewPublisher(first.Image()), first: first, closeFirst: sync.OnceValue(first.Close),
 		continued: make(chan struct{}), closed: make(chan struct{})}
 	s.retired, s.retire = context.WithCancel(context.Background())

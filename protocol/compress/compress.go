@@ -32,7 +32,7 @@ var (
 	ErrCodec = errors.New("unknown compression codec")
 )
 
-func corrupt(codec int8, err error) error {
+func corruptError(codec int8, err error) error {
 	if errors.Is(err, ErrTooLarge) {
 		return err
 	}

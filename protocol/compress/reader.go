@@ -59,14 +59,14 @@ func (r *Reader) Read(p []byte) (int, error) {
 			return 0, r.err
 		}
 		if r.gzip != nil {
-			return r.account(r.readGzip(p))
+			return r.chargeOutput(r.readGzip(p))
 		}
 		if r.stream != nil {
-			return r.account(r.stream.Read(p))
+			return r.chargeOutput(r.stream.Read(p))
 		}
-		if err := r.fill(); err != nil {
+		if err := r.nextBlock(); err != nil {
 			if err != io.EOF {
-				err = corrupt(r.codec, err)
+				err = corruptError(r.codec, err)
 			}
 			r.err = err
 		}
@@ -80,8 +80,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// account charges n bytes, which were read directly into the caller's buffer, against the output limit.
-func (r *Reader) account(n int, err error) (int, error) {
+// chargeOutput charges n bytes, which were read directly into the caller's buffer, against the output limit.
+func (r *Reader) chargeOutput(n int, err error) (int, error) {
 	if n > r.left {
 		r.err = ErrTooLarge
 		return 0, r.err
@@ -89,7 +89,7 @@ func (r *Reader) account(n int, err error) (int, error) {
 	r.left -= n
 	if err != nil {
 		if err != io.EOF {
-			err = corrupt(r.codec, tooLarge(err))
+			err = corruptError(r.codec, tooLarge(err))
 		}
 		r.err = err
 	}
@@ -99,8 +99,8 @@ func (r *Reader) account(n int, err error) (int, error) {
 	return 0, err
 }
 
-// fill decompresses the next block into r.out, or returns io.EOF.
-func (r *Reader) fill() error {
+// nextBlock decompresses the next block into r.out, or returns io.EOF.
+func (r *Reader) nextBlock() error {
 	switch r.codec {
 	case None:
 		if r.started {

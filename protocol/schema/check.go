@@ -77,7 +77,7 @@ func Check(key, version int16, body []byte, limits Limits) (Estimate, error) {
 		return Estimate{}, versionError(key, version)
 	}
 	w := newWalker(&api.Request, version, body, limits)
-	return w.message(&api.Request)
+	return w.walkMessage(&api.Request)
 }
 
 // CheckResponse checks the body of a response from another broker by the same rules as Check, and returns the number of
@@ -88,7 +88,7 @@ func CheckResponse(key, version int16, body []byte) (trailingBytes int, err erro
 		return 0, versionError(key, version)
 	}
 	w := newWalker(&api.Response, version, body, Limits{})
-	e, err := w.message(&api.Response)
+	e, err := w.walkMessage(&api.Response)
 	return e.TrailingBytes, err
 }
 
@@ -123,8 +123,8 @@ func newWalker(m *Message, version int16, body []byte, limits Limits) walker {
 	return w
 }
 
-func (w *walker) message(m *Message) (Estimate, error) {
-	if !w.allocate(int(m.GoSize)) || !w.fields(m.Fields) {
+func (w *walker) walkMessage(m *Message) (Estimate, error) {
+	if !w.chargeAllocation(int(m.GoSize)) || !w.walkFields(m.Fields) {
 		return Estimate{}, &FieldError{Message: m.Name, Version: w.version, Field: w.field, Pos: w.pos, Err: w.err}
 	}
 	return Estimate{MemoryBytes: w.memory, Elements: w.elements, RepeatedBytes: w.repeated, TrailingBytes: w.remaining()}, nil
@@ -149,8 +149,8 @@ func (w *walker) fail(f *Field, err error) bool {
 	return false
 }
 
-// allocate accounts for one allocation of n bytes, plus the overhead from rounding up to a size class of Go's allocator.
-func (w *walker) allocate(n int) bool {
+// chargeAllocation accounts for one allocation of n bytes, plus the overhead from rounding up to a size class of Go's allocator.
+func (w *walker) chargeAllocation(n int) bool {
 	if n == 0 {
 		return true
 	}
@@ -217,8 +217,8 @@ func (w *walker) length(f *Field, wide bool) (int, bool) {
 	return max(int(int16(binary.BigEndian.Uint16(w.body[w.pos-2:]))), -1), true
 }
 
-// fields walks the fields of one struct and its tag section.
-func (w *walker) fields(fields []Field) bool {
+// walkFields walks the fields of one struct and its tag section.
+func (w *walker) walkFields(fields []Field) bool {
 	longest, elementsBefore := 0, w.elements
 	for i := range fields {
 		f := &fields[i]
@@ -234,10 +234,10 @@ func (w *walker) fields(fields []Field) bool {
 		}
 	}
 	w.repeated += Repeated(longest, w.elements-elementsBefore)
-	return !w.flexible || w.tags(fields)
+	return !w.flexible || w.walkTags(fields)
 }
 
-func (w *walker) tags(fields []Field) bool {
+func (w *walker) walkTags(fields []Field) bool {
 	count, ok := w.uvarint(nil)
 	if !ok {
 		return false
@@ -281,7 +281,7 @@ func (w *walker) tags(fields []Field) bool {
 	}
 	if unknown > 0 {
 		w.memory += tagSlotBytes * unknown
-		return w.allocate(tagMapBytes)
+		return w.chargeAllocation(tagMapBytes)
 	}
 	return true
 }
@@ -299,7 +299,7 @@ func taggedField(fields []Field, number uint32) *Field {
 // value walks a field's value: a plain one, a struct, or an array of either.
 func (w *walker) value(f *Field) bool {
 	if f.Array {
-		return w.array(f)
+		return w.walkArray(f)
 	}
 	if f.Kind == Struct && f.Nullable.Contain(w.version) {
 		if w.remaining() < 1 {
@@ -313,14 +313,14 @@ func (w *walker) value(f *Field) bool {
 		case present < -1:
 			return w.fail(f, ErrLength)
 		}
-		if !w.allocate(int(f.GoSize)) {
+		if !w.chargeAllocation(int(f.GoSize)) {
 			return false
 		}
 	}
-	return w.element(f)
+	return w.walkElement(f)
 }
 
-func (w *walker) array(f *Field) bool {
+func (w *walker) walkArray(f *Field) bool {
 	count, ok := w.length(f, true)
 	if !ok {
 		return false
@@ -335,7 +335,7 @@ func (w *walker) array(f *Field) bool {
 		return w.fail(f, ErrCount)
 	}
 	w.elements += count
-	if !w.allocate(count * int(f.GoSize)) {
+	if !w.chargeAllocation(count * int(f.GoSize)) {
 		return false
 	}
 	if size := int(fixedSizes[f.Kind]); size > 0 {
@@ -346,18 +346,18 @@ func (w *walker) array(f *Field) bool {
 		return true
 	}
 	for range count {
-		if !w.element(f) {
+		if !w.walkElement(f) {
 			return false
 		}
 	}
 	return true
 }
 
-// element walks a plain value or a struct. The elements of an array are never null.
-func (w *walker) element(f *Field) bool {
+// walkElement walks a plain value or a struct. The elements of an array are never null.
+func (w *walker) walkElement(f *Field) bool {
 	switch f.Kind {
 	case Struct:
-		return w.fields(f.Fields)
+		return w.walkFields(f.Fields)
 	case String:
 		n, ok := w.length(f, false)
 		switch {
@@ -366,7 +366,7 @@ func (w *walker) element(f *Field) bool {
 		case n > math.MaxInt16:
 			return w.fail(f, ErrLength)
 		case n >= 0:
-			return w.skip(f, n) && w.allocate(n) && (f.Nullable.End == 0 || w.allocate(16))
+			return w.skip(f, n) && w.chargeAllocation(n) && (f.Nullable.End == 0 || w.chargeAllocation(16))
 		}
 	case Bytes, Records:
 		n, ok := w.length(f, true)

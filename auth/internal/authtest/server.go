@@ -106,7 +106,7 @@ func (s *Server) serve(c net.Conn) {
 			return
 		}
 		if v.Err == nil {
-			v = gate.Frame(frame)
+			v = gate.HandleFrame(frame)
 		}
 		s.mu.Lock()
 		s.verdicts = append(s.verdicts, v)

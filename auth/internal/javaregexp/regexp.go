@@ -18,7 +18,7 @@ type Regexp struct {
 
 // Compile reads a pattern. The error quotes it.
 func Compile(text string) (*Regexp, error) {
-	pattern, folds, what := translate(text)
+	pattern, folds, what := translateToRE2(text)
 	if what != "" {
 		return nil, fmt.Errorf("regular expression %q: %s", text, what)
 	}

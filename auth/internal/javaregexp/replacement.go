@@ -34,7 +34,7 @@ func (r *Regexp) Replacement(text string) (Replacement, error) {
 			literal.WriteByte(text[i+1])
 			i += 2
 		case c == '$':
-			group, size, err := r.reference(text[i+1:])
+			group, size, err := r.parseGroupReference(text[i+1:])
 			if err != nil {
 				return Replacement{}, fmt.Errorf("replacement %q: %w", text, err)
 			}
@@ -50,9 +50,9 @@ func (r *Regexp) Replacement(text string) (Replacement, error) {
 	return out, nil
 }
 
-// reference reads what follows a $: a name in braces, or a group number. The number has as many
+// parseGroupReference reads what follows a $: a name in braces, or a group number. The number has as many
 // digits as possible so that the group still exists.
-func (r *Regexp) reference(text string) (group, size int, err error) {
+func (r *Regexp) parseGroupReference(text string) (group, size int, err error) {
 	switch {
 	case text == "":
 		return 0, 0, errors.New("nothing follows the last $")

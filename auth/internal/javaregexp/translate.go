@@ -8,9 +8,9 @@ import (
 // notFolded is the error message for a pattern in which (?i) may affect non-ASCII characters.
 const notFolded = `(?i) is not supported together with \x, \p, or non-ASCII letters in [ ] or \Q \E, because Java ignores case only for ASCII`
 
-// translate returns the pattern for RE2, and whether (?i) is in it. If the pattern has a part that
+// translateToRE2 returns the pattern for RE2, and whether (?i) is in it. If the pattern has a part that
 // RE2 accepts but reads differently from Java, it returns that part in refused.
-func translate(pattern string) (out string, folds bool, refused string) {
+func translateToRE2(pattern string) (out string, folds bool, refused string) {
 	var b strings.Builder
 	inClass, foldsOtherwise := false, false
 	for i, size := 0, 0; i < len(pattern); i += size {

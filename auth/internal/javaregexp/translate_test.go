@@ -67,7 +67,7 @@ func FuzzTranslate(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		out, _, refused := translate(text)
+		out, _, refused := translateToRE2(text)
 		if refused == "" && strings.ReplaceAll(strings.ReplaceAll(out, "(?-i:", ""), ")", "") !=
 			strings.ReplaceAll(strings.ReplaceAll(text, "(?-i:", ""), ")", "") {
 			t.Fatalf("%q became %q", text, out)

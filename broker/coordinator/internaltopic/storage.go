@@ -81,7 +81,7 @@ func (s Storage) Append(a coordinator.Append, done func(firstOffset int64, err e
 			done(-1, err)
 			return
 		}
-		s.await(p, replication.Acknowledgement{LeaderEpoch: role.LeaderEpoch, Offset: l.LogEndOffset(), Replicated: true},
+		s.awaitReplication(p, replication.Acknowledgement{LeaderEpoch: role.LeaderEpoch, Offset: l.LogEndOffset(), Replicated: true},
 			a.Timeout, func(err error) { done(-1, err) })
 		return
 	}
@@ -92,25 +92,25 @@ func (s Storage) Append(a coordinator.Append, done func(firstOffset int64, err e
 		done(-1, err)
 		return
 	}
-	s.await(p, replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true, Synced: info.MustSync},
+	s.awaitReplication(p, replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true, Synced: info.MustSync},
 		a.Timeout, func(err error) { done(info.FirstOffset, err) })
 }
 
-// await calls done exactly once: when the write can be acknowledged, when the timeout has passed, or when this broker no
+// awaitReplication calls done exactly once: when the write can be acknowledged, when the timeout has passed, or when this broker no
 // longer leads the partition. A timeout of 0 means no timeout.
-func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement, timeout time.Duration, done func(error)) {
+func (s Storage) awaitReplication(p *replication.Partition, ack replication.Acknowledgement, timeout time.Duration, done func(error)) {
 	switch {
 	case p.CanAcknowledge(ack):
 		done(nil)
 		return
 	case timeout == 0:
-		when(p, ack, done)
+		whenAcknowledged(p, ack, done)
 		return
 	}
 	result := make(chan error, 1)
 	gaveUp := new(atomic.Bool)
 	ack.GaveUp = gaveUp
-	when(p, ack, func(err error) { result <- err })
+	whenAcknowledged(p, ack, func(err error) { result <- err })
 	go func() {
 		select {
 		case err := <-result:
@@ -119,21 +119,21 @@ func (s Storage) await(p *replication.Partition, ack replication.Acknowledgement
 			gaveUp.Store(true)
 			p.NoteGaveUp()
 			done(protocol.ErrRequestTimedOut)
-		case <-s.Done.Done():
+		case <-s.Ctx.Done():
 			done(protocol.ErrNotLeaderOrFollower)
 		}
 	}()
 }
 
-// when calls done once the write can be acknowledged, like [replication.Partition.When]. But it keeps waiting if the leader
+// whenAcknowledged calls done once the write can be acknowledged, like [replication.Partition.When]. But it keeps waiting if the leader
 // epoch advances by one and this broker is still the leader, because the log then still has the records. If the epoch has
 // advanced by two or more, another broker may have been the leader in between, so the write fails.
-func when(p *replication.Partition, ack replication.Acknowledgement, done func(error)) {
+func whenAcknowledged(p *replication.Partition, ack replication.Acknowledgement, done func(error)) {
 	p.When(ack, func(err error) {
 		if errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 			if _, role, err := p.Leader(-1); err == nil && role.LeaderEpoch == ack.LeaderEpoch+1 {
 				ack.LeaderEpoch++
-				when(p, ack, done)
+				whenAcknowledged(p, ack, done)
 				return
 			}
 		}
@@ -156,5 +156,5 @@ func AppendAndWait(p *replication.Partition, batch []byte, opts log.AppendOption
 		done(nil)
 		return
 	}
-	when(p, ack, done)
+	whenAcknowledged(p, ack, done)
 }

@@ -16,12 +16,12 @@ type OffsetSearch struct {
 
 // OffsetSearcher runs offset searches. It combines searches for the same leader and timestamp into one request.
 type OffsetSearcher struct {
-	p      *Peers
+	p      *Pool
 	remote *Sender[OffsetSearch]
 }
 
 // NewOffsetSearcher returns a searcher.
-func NewOffsetSearcher(p *Peers) *OffsetSearcher {
+func NewOffsetSearcher(p *Pool) *OffsetSearcher {
 	s := &OffsetSearcher{p: p}
 	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, Answer: s.answer,
 		Together: func(taken []OffsetSearch, next *OffsetSearch) bool { return taken[0].Timestamp == next.Timestamp }})
@@ -33,7 +33,7 @@ func (o *OffsetSearcher) Close() { o.remote.Close() }
 
 // Search runs a search on this broker if it leads the partition, otherwise at the leader.
 func (o *OffsetSearcher) Search(s OffsetSearch) {
-	if p := o.p.Image().Partition(s.Partition); p != nil && p.Leader >= 0 && p.Leader != o.p.NodeID && o.p.Exist() {
+	if p := o.p.Image().Partition(s.Partition); p != nil && p.Leader >= 0 && p.Leader != o.p.NodeID && o.p.IsClustered() {
 		o.remote.Add(p.Leader, s)
 		return
 	}

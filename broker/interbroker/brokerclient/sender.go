@@ -25,18 +25,18 @@ type SenderOptions[T any] struct {
 // way. Items that are added in that time go into the next request together.
 type Sender[T any] struct {
 	opts SenderOptions[T]
-	p    *Peers
+	p    *Pool
 
 	mu     sync.Mutex
-	peers  map[int32]*queue[T]
+	peers  map[int32]*sendQueue[T]
 	closed bool
 }
 
-// queue has the items that wait to be sent to one broker.
+// sendQueue has the items that wait to be sent to one broker.
 //
 // Invariant: sending is true exactly while one goroutine sends from the queue. During that time only that goroutine uses
 // conn.
-type queue[T any] struct {
+type sendQueue[T any] struct {
 	waiting []T
 	sending bool
 	conn    *Connection
@@ -49,7 +49,7 @@ const maxItems = 1000
 const requestTimeout = 30 * time.Second
 
 // NewSender returns a sender.
-func NewSender[T any](p *Peers, opts SenderOptions[T]) *Sender[T] {
+func NewSender[T any](p *Pool, opts SenderOptions[T]) *Sender[T] {
 	return &Sender[T]{opts: opts, p: p}
 }
 
@@ -62,11 +62,11 @@ func (s *Sender[T]) Add(broker int32, item T) {
 		return
 	}
 	if s.peers == nil {
-		s.peers = map[int32]*queue[T]{}
+		s.peers = map[int32]*sendQueue[T]{}
 	}
 	q := s.peers[broker]
 	if q == nil {
-		q = new(queue[T])
+		q = new(sendQueue[T])
 		s.peers[broker] = q
 	}
 	q.waiting = append(q.waiting, item)
@@ -77,7 +77,7 @@ func (s *Sender[T]) Add(broker int32, item T) {
 }
 
 // send sends requests until the queue is empty.
-func (s *Sender[T]) send(broker int32, q *queue[T]) {
+func (s *Sender[T]) send(broker int32, q *sendQueue[T]) {
 	for {
 		s.mu.Lock()
 		n := min(len(q.waiting), maxItems)
@@ -97,15 +97,15 @@ func (s *Sender[T]) send(broker int32, q *queue[T]) {
 		items := slices.Clone(q.waiting[:n])
 		q.waiting = slices.Delete(q.waiting, 0, n)
 		s.mu.Unlock()
-		response, err := s.exchange(broker, q, items)
+		response, err := s.roundTrip(broker, q, items)
 		s.opts.Answer(items, response, err)
 	}
 }
 
-// exchange sends one request and returns the response. The other broker may have closed a connection that was idle. If a
+// roundTrip sends one request and returns the response. The other broker may have closed a connection that was idle. If a
 // request fails on an existing connection, exchange repeats it on a new one.
-func (s *Sender[T]) exchange(broker int32, q *queue[T], items []T) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(s.p.Done, requestTimeout)
+func (s *Sender[T]) roundTrip(broker int32, q *sendQueue[T], items []T) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(s.p.Ctx, requestTimeout)
 	defer cancel()
 	if q.conn != nil {
 		if response, err := q.conn.Request(ctx, s.opts.Request(items)); err == nil {

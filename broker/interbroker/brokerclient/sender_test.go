@@ -50,9 +50,9 @@ func TestConnectionOfNoUseIsClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	s := NewSender(New(&request.Context{Done: t.Context(), Metadata: emptyStore{}}, nil), SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
-	q := &queue[int]{conn: &Connection{Conn: conn}}
-	if _, err := s.exchange(2, q, []int{1}); err == nil {
+	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: emptyStore{}}, nil), SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
+	q := &sendQueue[int]{conn: &Connection{Conn: conn}}
+	if _, err := s.roundTrip(2, q, []int{1}); err == nil {
 		t.Fatal("the request was answered")
 	}
 	if err := <-ended; err != io.EOF {

@@ -80,11 +80,11 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 	}
 	id, changed := p.writes+1, []Batch(nil)
 	var dead []DeadLetters
-	p.alter(ranges, func(i int, s span) part {
+	p.replaceRanges(ranges, func(i int, s offsetSpan) spanChange {
 		switch kinds[i] {
 		case Renew:
 			s.lockMs = nowMs + l.LockMs
-			return part{s, 0}
+			return spanChange{s, 0}
 		case Accept:
 			s.next = Acknowledged
 		case Free:
@@ -99,7 +99,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		stored := s
 		stored.state = s.next
 		changed = appendBatch(changed, stored, 0)
-		return part{s, 0}
+		return spanChange{s, 0}
 	})
 	if changed == nil {
 		return nil, nil
@@ -142,7 +142,7 @@ func (p *Partition) Stored(w *Write, ok bool) {
 	for _, s := range p.spans {
 		if s.write == w.id {
 			if ok {
-				s = span{first: s.first, last: s.last, deliveries: s.deliveries, state: s.next}
+				s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: s.next}
 			} else {
 				s.write, s.next = 0, Available
 			}
@@ -151,5 +151,5 @@ func (p *Partition) Stored(w *Write, ok bool) {
 	}
 	clear(p.spans[len(spans):])
 	p.spans = spans
-	p.advance()
+	p.trimBounds()
 }

@@ -25,12 +25,12 @@ type Limits struct {
 // delivered.
 type Partition struct {
 	start, end int64
-	spans      []span
+	spans      []offsetSpan
 	writes     uint64 // the newest Write's id
 }
 
-// span is a run of offsets that are in the same state.
-type span struct {
+// offsetSpan is a run of offsets that are in the same state.
+type offsetSpan struct {
 	first, last int64
 	state       DeliveryState
 	deliveries  int16
@@ -39,16 +39,16 @@ type span struct {
 	lockMs int64  // when their lock expires
 
 	// write, if not 0, is the id of a Write that is waiting to be stored. Once it is stored, the span's state becomes
-	// span.next.
+	// offsetSpan.next.
 	write uint64
 	next  DeliveryState
 }
 
-func (s *span) count() int64 { return s.last - s.first + 1 }
+func (s *offsetSpan) count() int64 { return s.last - s.first + 1 }
 
 // canJoin reports whether two adjacent spans can be merged into one. Acknowledged and Archived records can be in the
 // same span, because neither is delivered again.
-func (s *span) canJoin(next *span) bool {
+func (s *offsetSpan) canJoin(next *offsetSpan) bool {
 	if s.last+1 != next.first || s.write != next.write {
 		return false
 	}
@@ -65,20 +65,20 @@ func NewPartition(s State) *Partition {
 		}
 		first := max(b.First, p.end)
 		if first > p.end {
-			p.spans = appendSpan(p.spans, span{first: p.end, last: first - 1})
+			p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: first - 1})
 		}
 		state := b.State
 		if state == Archiving {
 			state = Available // deliver it again, because its dead letter may not have been written
 		}
-		p.spans = appendSpan(p.spans, span{first: first, last: b.Last, state: state, deliveries: b.Deliveries})
+		p.spans = appendSpan(p.spans, offsetSpan{first: first, last: b.Last, state: state, deliveries: b.Deliveries})
 		p.end = b.Last + 1
 	}
-	p.advance()
+	p.trimBounds()
 	return p
 }
 
-func appendSpan(spans []span, s span) []span {
+func appendSpan(spans []offsetSpan, s offsetSpan) []offsetSpan {
 	if n := len(spans); n > 0 && spans[n-1].canJoin(&s) {
 		spans[n-1].last = s.last
 		return spans
@@ -92,9 +92,9 @@ func (p *Partition) StartOffset() int64 { return p.start }
 // EndOffset returns the end of the delivered range: no record at or above it has been delivered.
 func (p *Partition) EndOffset() int64 { return p.end }
 
-// advance moves the start offset past finished records, and the end offset back to the last record that was ever
+// trimBounds moves the start offset past finished records, and the end offset back to the last record that was ever
 // delivered.
-func (p *Partition) advance() {
+func (p *Partition) trimBounds() {
 	done := 0
 	for done < len(p.spans) && p.spans[done].state.isFinal() && p.spans[done].write == 0 {
 		p.start = p.spans[done].last + 1
@@ -107,8 +107,8 @@ func (p *Partition) advance() {
 	}
 }
 
-// unfinished counts the records that are delivered or waiting to be delivered again.
-func (p *Partition) unfinished() int64 {
+// countInFlight counts the records that are delivered or waiting to be delivered again.
+func (p *Partition) countInFlight() int64 {
 	n := int64(0)
 	for i := range p.spans {
 		if !p.spans[i].state.isFinal() {
@@ -126,30 +126,30 @@ func (p *Partition) Next(l Limits) (offset int64, ok bool) {
 			return p.spans[i].first, true
 		}
 	}
-	return p.end, p.unfinished() < l.Records
+	return p.end, p.countInFlight() < l.Records
 }
 
-// part is the result of the callback of Partition.alter: the new value for a part of a span.
-type part struct {
-	span
+// spanChange is the result of the callback of Partition.replaceRanges: the new value for a part of a span.
+type spanChange struct {
+	offsetSpan
 	// rest is how many offsets at the end of the part stay as they were.
 	rest int64
 }
 
-// alter splits the spans at the borders of the ranges, and replaces each part that lies in ranges[i] by the result of
+// replaceRanges splits the spans at the borders of the ranges, and replaces each part that lies in ranges[i] by the result of
 // f(i, part). Ranges must be in order and must not overlap.
-func (p *Partition) alter(ranges []Range, f func(i int, s span) part) {
+func (p *Partition) replaceRanges(ranges []Range, f func(i int, s offsetSpan) spanChange) {
 	if len(ranges) == 0 {
 		return
 	}
-	from, _ := slices.BinarySearchFunc(p.spans, ranges[0].First, func(s span, offset int64) int {
+	from, _ := slices.BinarySearchFunc(p.spans, ranges[0].First, func(s offsetSpan, offset int64) int {
 		if s.last < offset {
 			return -1
 		}
 		return 1
 	})
 	to, r := from, 0
-	var out []span
+	var out []offsetSpan
 	for ; to < len(p.spans) && r < len(ranges); to++ {
 		s := p.spans[to]
 		for r < len(ranges) && s.first <= s.last {
@@ -170,7 +170,7 @@ func (p *Partition) alter(ranges []Range, f func(i int, s span) part) {
 			changed := f(r, inside)
 			changed.last -= changed.rest
 			if changed.first <= changed.last {
-				out = appendSpan(out, changed.span)
+				out = appendSpan(out, changed.offsetSpan)
 			}
 			if old.first = changed.last + 1; old.first <= old.last {
 				out = appendSpan(out, old)
@@ -226,9 +226,9 @@ func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []
 		ranges = append(ranges, Range{First: max(f.First, at), Last: f.Last, Skip: f.Skip})
 		at = f.Last + 1
 	}
-	room, knownEnd := l.Records-p.unfinished(), p.end
+	room, knownEnd := l.Records-p.countInFlight(), p.end
 	if at > p.end {
-		p.spans = appendSpan(p.spans, span{first: p.end, last: at - 1})
+		p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: at - 1})
 		p.end = at
 	}
 	var (
@@ -237,18 +237,18 @@ func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []
 		full    bool
 		skipped []Batch
 	)
-	p.alter(ranges, func(i int, s span) part {
+	p.replaceRanges(ranges, func(i int, s offsetSpan) spanChange {
 		if i != current {
 			current = i
 			full = full || taken >= a.MaxRecords || s.last >= knownEnd && room <= 0 && !ranges[i].Skip
 		}
 		if full || s.state != Available {
-			return part{s, 0}
+			return spanChange{s, 0}
 		}
 		if ranges[i].Skip {
 			s.state = Archived
 			skipped = appendBatch(skipped, s, 0)
-			return part{s, 0}
+			return spanChange{s, 0}
 		}
 		rest := int64(0)
 		if a.Exactly {
@@ -271,18 +271,18 @@ func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []
 			whole.last -= rest
 			acquired = appendBatch(acquired, whole, a.BatchSize)
 		}
-		return part{s, rest}
+		return spanChange{s, rest}
 	})
 	if len(skipped) > 0 {
 		w = p.write(skipped)
 	}
-	p.advance()
+	p.trimBounds()
 	return acquired, w
 }
 
 // appendBatch adds a span to batches. It extends the last batch if possible, up to limit records; a limit of 0 means no
 // limit.
-func appendBatch(batches []Batch, s span, limit int64) []Batch {
+func appendBatch(batches []Batch, s offsetSpan, limit int64) []Batch {
 	if n := len(batches); n > 0 {
 		b := &batches[n-1]
 		if b.Last+1 == s.first && b.State == s.state && b.Deliveries == s.deliveries && (limit <= 0 || s.last-b.First < limit) {
@@ -307,21 +307,21 @@ func (p *Partition) write(batches []Batch) *Write {
 
 // Tick releases the records whose lock has expired. It returns what is to be stored, or nil.
 func (p *Partition) Tick(nowMs int64, l Limits) *Write {
-	return p.takeBack(l, func(s *span) bool { return s.lockMs <= nowMs })
+	return p.takeBack(l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
 }
 
 // Release releases all records that a member has acquired. It returns what is to be stored, or nil.
 func (p *Partition) Release(member string, l Limits) *Write {
-	return p.takeBack(l, func(s *span) bool { return s.holder == member })
+	return p.takeBack(l, func(s *offsetSpan) bool { return s.holder == member })
 }
 
-func (p *Partition) takeBack(l Limits, which func(*span) bool) *Write {
+func (p *Partition) takeBack(l Limits, which func(*offsetSpan) bool) *Write {
 	var changed []Batch
 	var dead []DeadLetters
 	spans := p.spans[:0]
 	for _, s := range p.spans {
 		if s.state == Acquired && s.write == 0 && which(&s) {
-			s = span{first: s.first, last: s.last, deliveries: s.deliveries, state: afterRelease(s.deliveries, l)}
+			s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: afterRelease(s.deliveries, l)}
 			changed = appendBatch(changed, s, 0)
 			if s.state == Archived {
 				dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries})
@@ -336,7 +336,7 @@ func (p *Partition) takeBack(l Limits, which func(*span) bool) *Write {
 	}
 	w := p.write(changed)
 	w.Dead = dead
-	p.advance()
+	p.trimBounds()
 	return w
 }
 
@@ -370,7 +370,7 @@ func (p *Partition) LogStartsAt(offset int64) {
 	if len(p.spans) > 0 {
 		p.spans[0].first = max(p.spans[0].first, offset)
 	}
-	p.advance()
+	p.trimBounds()
 }
 
 // LogEndsAt forgets the offsets at or above the given log end offset. It is used after the log has been truncated, because
@@ -388,7 +388,7 @@ func (p *Partition) LogEndsAt(offset int64) *Write {
 		p.spans = p.spans[:n-1]
 	}
 	p.end = offset
-	p.advance()
+	p.trimBounds()
 	return p.write(lost)
 }
 

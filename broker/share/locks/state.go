@@ -26,7 +26,7 @@ type Batch struct {
 	Deliveries  int16
 }
 
-// canJoin reports whether two batches can be merged. See span.canJoin.
+// canJoin reports whether two batches can be merged. See offsetSpan.canJoin.
 func (b *Batch) canJoin(next *Batch) bool {
 	return b.Last+1 == next.First && (b.State.isFinal() && next.State.isFinal() || b.State == next.State && b.Deliveries == next.Deliveries)
 }

@@ -228,11 +228,11 @@ func TestStatesSimulation(t *testing.T) {
 // The records are those of Apache Kafka 4.4.0.
 func TestRecordsAsApacheKafka(t *testing.T) {
 	k := Key{Group: "g", Topic: protocol.UUID{9}, Partition: 3}
-	m := states{}
+	m := stateTable{}
 	first, _ := m.initialize(k, 2, 7, 1000)
 	second, _ := m.write(k, &Update{StateEpoch: 2, LeaderEpoch: 4, Write: locks.Write{StartOffset: 7, Finished: 2,
 		Batches: []locks.Batch{{First: 8, Last: 9, State: locks.Acknowledged, Deliveries: 1}}}}, 1001)
-	again := states{}
+	again := stateTable{}
 	for _, r := range []*record{first, second} {
 		if err := again.apply(r.key, r.value); err != nil {
 			t.Fatal(err)

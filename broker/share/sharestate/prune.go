@@ -9,8 +9,8 @@ import (
 // needed to load the states.
 type snapshotOffsets map[Key]int64
 
-// note updates the offsets with a record that was read or written.
-func (m snapshotOffsets) note(key, value []byte, offset int64) {
+// observe updates the offsets with a record that was read or written.
+func (m snapshotOffsets) observe(key, value []byte, offset int64) {
 	if len(key) < 2 || int16(binary.BigEndian.Uint16(key)) != keySnapshot {
 		return
 	}
@@ -55,13 +55,13 @@ func (s *shard) removeOrphans() actions {
 // time has an old snapshot, which prevents the deletion of all later records. So deleteOld writes a new snapshot of such a
 // state, and the next run can delete more.
 func (s *shard) deleteOld() actions {
-	var renewed []change
+	var renewed []pendingWrite
 	nowMs, old := time.Now().UnixMilli(), s.next-snapshotEvery-2*int64(len(s.states))
 	for k, offset := range s.snapshots {
 		if state := s.states[k]; state != nil && offset < old {
 			state.updates = 0
 			state.snapshotEpoch++
-			renewed = append(renewed, change{state.snapshot(k, nowMs), func(error) {}})
+			renewed = append(renewed, pendingWrite{state.snapshot(k, nowMs), func(error) {}})
 		}
 	}
 	a := s.write(renewed...)

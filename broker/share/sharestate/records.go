@@ -76,7 +76,7 @@ func parseKey(b []byte) (k Key, version int16, err error) {
 }
 
 // apply applies a record that was read from the log.
-func (m states) apply(keyBytes, value []byte) error {
+func (m stateTable) apply(keyBytes, value []byte) error {
 	k, version, err := parseKey(keyBytes)
 	if err != nil {
 		return err

@@ -13,10 +13,10 @@ import (
 // partition is read again.
 type shard struct {
 	coordinator *Coordinator
-	partition   *coordinator.Partition[*shard, *change]
+	partition   *coordinator.Partition[*shard, *pendingWrite]
 	reader      coordinator.Reader
 
-	states    states
+	states    stateTable
 	unwritten int             // the number of changes whose write has not completed
 	snapshots snapshotOffsets // the log offset of each state's newest snapshot
 	next      int64           // the offset after the newest record
@@ -28,7 +28,7 @@ type (
 	// request is an event that runs f to change or read the states. done is called when the record that f returns is
 	// replicated.
 	request struct {
-		f    func(m states, nowMs int64) (*record, error)
+		f    func(m stateTable, nowMs int64) (*record, error)
 		done func(error)
 	}
 	// topicsDeleted removes the states of topics.
@@ -37,15 +37,15 @@ type (
 	pruneEvent struct{}
 )
 
-// change is a record to write, and the function to call when it is replicated. A change without a record is a barrier that
+// pendingWrite is a record to write, and the function to call when it is replicated. A change without a record is a barrier that
 // completes when all earlier records are replicated.
-type change struct {
+type pendingWrite struct {
 	record
 	done func(error)
 }
 
 // Size implements [coordinator.Write].
-func (c *change) Size() (records, bytes int) {
+func (c *pendingWrite) Size() (records, bytes int) {
 	if c.key == nil {
 		return 0, 0
 	}
@@ -53,7 +53,7 @@ func (c *change) Size() (records, bytes int) {
 }
 
 // AppendTo implements [coordinator.Write].
-func (c *change) AppendTo(b *protocol.BatchBuilder) error {
+func (c *pendingWrite) AppendTo(b *protocol.BatchBuilder) error {
 	if c.key == nil {
 		return nil
 	}
@@ -61,12 +61,12 @@ func (c *change) AppendTo(b *protocol.BatchBuilder) error {
 }
 
 // Transaction implements [coordinator.Write].
-func (c *change) Transaction() *coordinator.Transaction { return nil }
+func (c *pendingWrite) Transaction() *coordinator.Transaction { return nil }
 
-type actions = coordinator.Actions[*change]
+type actions = coordinator.Actions[*pendingWrite]
 
-func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *change]) *shard {
-	return &shard{coordinator: c, partition: p, states: states{}, snapshots: snapshotOffsets{}}
+func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *pendingWrite]) *shard {
+	return &shard{coordinator: c, partition: p, states: stateTable{}, snapshots: snapshotOffsets{}}
 }
 
 // Load implements [coordinator.Machine].
@@ -76,7 +76,7 @@ func (s *shard) Load(batch []byte) error {
 		if h.IsControl() {
 			return nil
 		}
-		s.snapshots.note(r.Key, r.Value, r.Offset)
+		s.snapshots.observe(r.Key, r.Value, r.Offset)
 		return s.states.apply(r.Key, r.Value)
 	})
 	return nil
@@ -111,10 +111,10 @@ func (s *shard) request(e request) actions {
 	if r == nil {
 		r = new(record) // wait for earlier writes, because the answer may depend on them
 	}
-	return s.write(change{*r, e.done})
+	return s.write(pendingWrite{*r, e.done})
 }
 
-func (s *shard) write(list ...change) (a actions) {
+func (s *shard) write(list ...pendingWrite) (a actions) {
 	s.unwritten += len(list)
 	for i := range list {
 		a.Writes = append(a.Writes, &list[i])
@@ -123,10 +123,10 @@ func (s *shard) write(list ...change) (a actions) {
 }
 
 // Written implements [coordinator.Machine].
-func (s *shard) Written(c *change, offset int64, err error) actions {
+func (s *shard) Written(c *pendingWrite, offset int64, err error) actions {
 	s.unwritten--
 	if err == nil && c.key != nil {
-		s.snapshots.note(c.key, c.value, offset)
+		s.snapshots.observe(c.key, c.value, offset)
 		s.next = offset + 1
 	}
 	return actions{Replies: []func(){func() { c.done(err) }}, Reload: err != nil}
@@ -136,10 +136,10 @@ func (s *shard) Written(c *change, offset int64, err error) actions {
 func (s *shard) Unload() actions { return actions{} }
 
 func (s *shard) removeTopics(gone topicsDeleted) actions {
-	var removed []change
+	var removed []pendingWrite
 	for k := range s.states {
 		if _, ok := gone[k.Topic]; ok {
-			removed = append(removed, change{*s.states.remove(k), func(error) {}})
+			removed = append(removed, pendingWrite{*s.states.remove(k), func(error) {}})
 		}
 	}
 	return s.write(removed...)

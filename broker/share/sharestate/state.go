@@ -48,9 +48,9 @@ type Summary struct {
 	Finished                int32 // the number of acknowledged or archived offsets at or above StartOffset; -1 if unknown
 }
 
-// states holds the states in one partition of __share_group_state. Its methods do no I/O: they return the records that the
+// stateTable holds the states in one partition of __share_group_state. Its methods do no I/O: they return the records that the
 // caller must write.
-type states map[Key]*state
+type stateTable map[Key]*state
 
 type state struct {
 	snapshotEpoch int32
@@ -66,7 +66,7 @@ type state struct {
 // snapshotEvery is how many updates are written between two snapshots. It is Apache Kafka's default.
 const snapshotEvery = 500
 
-func (m states) initialize(k Key, epoch int32, startOffset int64, nowMs int64) (*record, error) {
+func (m stateTable) initialize(k Key, epoch int32, startOffset int64, nowMs int64) (*record, error) {
 	s := m[k]
 	if s != nil && epoch < s.epoch {
 		return nil, protocol.ErrFencedStateEpoch
@@ -85,7 +85,7 @@ func (m states) initialize(k Key, epoch int32, startOffset int64, nowMs int64) (
 
 // read returns the state to the leader of a partition. It also stores the leader's epoch, so that earlier leaders can
 // no longer write.
-func (m states) read(k Key, leaderEpoch int32, nowMs int64) (locks.State, *record, error) {
+func (m stateTable) read(k Key, leaderEpoch int32, nowMs int64) (locks.State, *record, error) {
 	s := m[k]
 	switch {
 	case leaderEpoch < 0:
@@ -104,7 +104,7 @@ func (m states) read(k Key, leaderEpoch int32, nowMs int64) (locks.State, *recor
 	return found, &r, nil
 }
 
-func (m states) write(k Key, u *Update, nowMs int64) (*record, error) {
+func (m stateTable) write(k Key, u *Update, nowMs int64) (*record, error) {
 	s := m[k]
 	switch {
 	case u.LeaderEpoch < 0:
@@ -123,7 +123,7 @@ func (m states) write(k Key, u *Update, nowMs int64) (*record, error) {
 }
 
 // record applies an update to a state, and returns the record to write: a snapshot or an update.
-func (m states) record(k Key, u *Update, nowMs int64) record {
+func (m stateTable) record(k Key, u *Update, nowMs int64) record {
 	s := m[k]
 	s.change(u)
 	if s.updates++; s.updates > snapshotEvery {
@@ -143,7 +143,7 @@ func (s *state) change(u *Update) {
 	s.batches = locks.Merge(s.batches, u.Batches, s.startOffset)
 }
 
-func (m states) remove(k Key) *record {
+func (m stateTable) remove(k Key) *record {
 	if m[k] == nil {
 		return nil
 	}

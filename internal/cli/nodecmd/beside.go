@@ -13,7 +13,7 @@ import (
 // besideBroker starts the background tasks that run in a real server but not in a test broker: the logging of ongoing
 // problems (package incident) and the automatic balancing of replicas (barnabas.balance=auto). The returned function stops
 // both and waits for them.
-func besideBroker(ctx context.Context, s *node.Server, o node.Options) (stop func()) {
+func besideBroker(ctx context.Context, s *node.Node, o node.Options) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	if b := s.Broker(); b != nil {

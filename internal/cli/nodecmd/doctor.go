@@ -26,7 +26,7 @@ Nothing is changed. The exit code is 1 if the broker would not start or clients 
 			if f.output != "table" && f.output != "json" {
 				return cli.UsageError("-o must be table or json, not %q", f.output)
 			}
-			return cli.Exit(examine(f.options(args), f.imports, f.offline, f.output == "json", s.Stdout))
+			return cli.Exit(runDoctor(f.options(args), f.imports, f.offline, f.output == "json", s.Stdout))
 		},
 	}
 	f.addTo(cmd.Flags())
@@ -41,9 +41,9 @@ type doctorFlags struct {
 	output  string
 }
 
-// examine reports what would go wrong if a broker were started with these options. It returns the exit code: 0 if nothing
+// runDoctor reports what would go wrong if a broker were started with these options. It returns the exit code: 0 if nothing
 // keeps the broker from serving, and otherwise 1.
-func examine(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
+func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
 	if options.MapEnvironment {

@@ -34,7 +34,7 @@ import (
 type watched struct {
 	t       *testing.T
 	options []string
-	server  *node.Server
+	server  *node.Node
 	watch   *health.Watch
 	ahead   time.Duration // of the clock that the watch reads
 	disk    fillableDisk

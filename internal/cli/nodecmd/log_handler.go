@@ -121,7 +121,7 @@ func appendAttr(b []byte, group string, a slog.Attr) []byte {
 	} else {
 		s = v.String()
 	}
-	if strings.ContainsAny(s, " \"=") || s == "" || !printable(s) {
+	if strings.ContainsAny(s, " \"=") || s == "" || !isPrintable(s) {
 		return strconv.AppendQuote(b, s)
 	}
 	return append(b, s...)
@@ -132,7 +132,7 @@ func appendAttr(b []byte, group string, a slog.Attr) []byte {
 // tab is kept, for multi-line messages such as the list of settings. No log record starts with a tab, so such a line cannot
 // be mistaken for a record.
 func appendMessage(b []byte, s string) []byte {
-	if printable(s) {
+	if isPrintable(s) {
 		return append(b, s...)
 	}
 	for len(s) > 0 {
@@ -140,7 +140,7 @@ func appendMessage(b []byte, s string) []byte {
 		if strings.HasPrefix(s, "\n\t") {
 			size = len("\n\t")
 			b = append(b, s[:size]...)
-		} else if c := s[:size]; printable(c) {
+		} else if c := s[:size]; isPrintable(c) {
 			b = append(b, c...)
 		} else {
 			quoted := strconv.Quote(c)
@@ -151,7 +151,7 @@ func appendMessage(b []byte, s string) []byte {
 	return b
 }
 
-// printable reports whether s is valid UTF-8 that has only printable characters.
-func printable(s string) bool {
+// isPrintable reports whether s is valid UTF-8 that has only printable characters.
+func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsPrint(c) })
 }

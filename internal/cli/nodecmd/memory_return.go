@@ -38,7 +38,7 @@ func returnMemory(ctx context.Context) {
 
 func (r *memoryReturner) check() {
 	collections, live, held := heapState()
-	if !r.due(collections, live, held) {
+	if !r.isDue(collections, live, held) {
 		return
 	}
 	runtime.GC() // buffers in a sync.Pool survive one collection, so collect twice
@@ -47,10 +47,10 @@ func (r *memoryReturner) check() {
 	r.rest = memoryPause
 }
 
-// due reports whether memory should be returned now. Three conditions must hold: there has been no collection since the last
+// isDue reports whether memory should be returned now. Three conditions must hold: there has been no collection since the last
 // check, which indicates little load; less than half of the memory held is live; and the last return was at least
 // memoryPause checks ago.
-func (r *memoryReturner) due(collections, live, held uint64) bool {
+func (r *memoryReturner) isDue(collections, live, held uint64) bool {
 	calm := collections == r.seen
 	r.seen = collections
 	if r.rest > 0 {

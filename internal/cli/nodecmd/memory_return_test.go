@@ -18,15 +18,15 @@ func TestMemoryIsReturnedAfterALoad(t *testing.T) {
 		{"calm, and all of it live", 9, 80 << 20, 90 << 20, false},
 		{"calm, and a small heap", 9, 1 << 20, 9 << 20, false},
 	} {
-		if got := r.due(step.collections, step.live, step.held); got != step.want {
+		if got := r.isDue(step.collections, step.live, step.held); got != step.want {
 			t.Errorf("%s: %v", step.about, got)
 		}
 	}
 	r.rest = 1
-	if r.due(9, 10<<20, 90<<20) {
+	if r.isDue(9, 10<<20, 90<<20) {
 		t.Error("collects again at once")
 	}
-	if !r.due(9, 10<<20, 90<<20) {
+	if !r.isDue(9, 10<<20, 90<<20) {
 		t.Error("does not collect again")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/balance"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/doctor"
@@ -93,7 +94,7 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	first.command(0, "config set cluster barnabas.balance=auto")
 	b := first.server.Broker()
 	await(t, "balancing is on", func() bool { return b.Config().Broker().Replication.Balance == "auto" })
-	balancer := &cli.Balancer{Config: b.Config, Address: first.address(), InCharge: func() bool { return true }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	balancer := &balance.Balancer{Config: b.Config, Address: first.address(), InCharge: func() bool { return true }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if balancer.Step(t.Context(), time.Now()) {
 		t.Error("the balancer moves replicas")
 	}

@@ -149,12 +149,12 @@ func (o *dumper) dumpSegment(file string) error {
 	if err == nil && read < size && o.MaxBytes == NoLimit {
 		fmt.Fprintf(o.out, "Found %d invalid bytes at the end of %s\n", size-read, filepath.Base(file))
 	}
-	o.tell(2, "Non-consecutive offsets in ", file, gaps)
+	o.noteInconsistencies(2, "Non-consecutive offsets in ", file, gaps)
 	return err
 }
 
-// tell records the inconsistencies found in a file, so that they can be printed at the end.
-func (o *dumper) tell(kind int, title, file string, lines []string) {
+// noteInconsistencies records the inconsistencies found in a file, so that they can be printed at the end.
+func (o *dumper) noteInconsistencies(kind int, title, file string, lines []string) {
 	if len(lines) == 0 {
 		return
 	}
@@ -341,9 +341,9 @@ func (o *dumper) dumpIndex(file string, entrySize int) error {
 		}
 	}
 	if isTime {
-		o.tell(1, "Found timestamp mismatch in :", file, wrong)
+		o.noteInconsistencies(1, "Found timestamp mismatch in :", file, wrong)
 	} else {
-		o.tell(0, "Mismatches in :", file, wrong)
+		o.noteInconsistencies(0, "Mismatches in :", file, wrong)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 		obstacles.add(b.ID, n.obstacles()...)
 		differences.add(b.ID, settingDifferences(n.Settings)...)
 		differences.add(b.ID, ops.PartitionOutage(m.State, b.ID)...) // a voter is not replaced alone, so the quorum is left out
-		if n.MetadataLevel > m.supported(metadataVersion).Max {
+		if n.MetadataLevel > m.supportedLevels(metadataVersion).Max {
 			differences.add(b.ID, "runs a release of Apache Kafka that is newer than this Barnabas knows")
 		}
 	}
@@ -195,8 +195,8 @@ func (n *Node) diskTrouble() (lines []string) {
 	return lines
 }
 
-// supported returns the levels of a feature that this program supports. That is level 0 alone for an unknown feature.
-func (m *Migration) supported(name string) metadata.FeatureRange {
+// supportedLevels returns the levels of a feature that this program supports. That is level 0 alone for an unknown feature.
+func (m *Migration) supportedLevels(name string) metadata.FeatureRange {
 	for _, f := range m.Supported {
 		if f.Name == name {
 			return f
@@ -216,7 +216,7 @@ func (m *Migration) featureObstacles() (lines []string) {
 			"then run kafka-features.sh upgrade --metadata 3.9", level, oldestJoinedLevel))
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Levels)) {
-		if level, highest := m.Levels[name], m.supported(name).Max; level > highest {
+		if level, highest := m.Levels[name], m.supportedLevels(name).Max; level > highest {
 			lines = append(lines, fmt.Sprintf("%s is %d, and this Barnabas supports it up to %d", name, level, highest))
 		}
 	}

@@ -41,7 +41,7 @@ type decoder struct {
 
 var errTruncated = errors.New("the data ends within a value")
 
-func (d *decoder) long() int64 {
+func (d *decoder) readLong() int64 {
 	n, size := binary.Varint(d.rest)
 	if size <= 0 {
 		d.rest, d.err = nil, errTruncated
@@ -74,43 +74,43 @@ func (d *decoder) value(n *node, depth int) error {
 		}
 		d.out.WriteString(strconv.FormatBool(b[0] == 1))
 	case kindInt, kindLong:
-		i := d.long()
+		i := d.readLong()
 		if n.kind == kindInt && int64(int32(i)) != i {
 			return document.Mismatchf("%d is not an int", i)
 		}
 		d.out.Write(strconv.AppendInt(d.out.AvailableBuffer(), i, 10))
 	case kindFloat:
 		if b := d.take(4); b != nil {
-			d.float(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
+			d.decodeFloat(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
 		}
 	case kindDouble:
 		if b := d.take(8); b != nil {
-			d.float(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
+			d.decodeFloat(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
 		}
 	case kindString:
-		return d.text(d.take(d.long()), false)
+		return d.text(d.take(d.readLong()), false)
 	case kindBytes:
-		return d.text(d.take(d.long()), true)
+		return d.text(d.take(d.readLong()), true)
 	case kindFixed:
 		return d.text(d.take(n.size), true)
 	case kindEnum:
-		i := d.long()
+		i := d.readLong()
 		if i < 0 || i >= int64(len(n.symbols)) {
 			return document.Mismatchf("the enum has no symbol %d", i)
 		}
 		document.AppendText(&d.out, n.symbols[i])
 	case kindUnion:
-		return d.union(n, depth)
+		return d.decodeUnion(n, depth)
 	case kindRecord:
 		return d.record(n, depth)
 	default:
-		return d.blocks(n, depth)
+		return d.decodeBlocks(n, depth)
 	}
 	return d.err
 }
 
-// float writes a number. NaN and the infinities, which JSON cannot express, are written as strings, as Java's encoder does.
-func (d *decoder) float(f float64, bits int) {
+// decodeFloat writes a number. NaN and the infinities, which JSON cannot express, are written as strings, as Java's encoder does.
+func (d *decoder) decodeFloat(f float64, bits int) {
 	switch {
 	case math.IsNaN(f):
 		d.out.WriteString(`"NaN"`)
@@ -154,8 +154,8 @@ func (d *decoder) text(b []byte, isBinary bool) error {
 	return d.err
 }
 
-func (d *decoder) union(n *node, depth int) error {
-	i := d.long()
+func (d *decoder) decodeUnion(n *node, depth int) error {
+	i := d.readLong()
 	if i < 0 || i >= int64(len(n.branches)) {
 		return document.Mismatchf("the union has no branch %d", i)
 	}
@@ -182,33 +182,33 @@ func (d *decoder) record(n *node, depth int) error {
 		document.AppendText(&d.out, f.name)
 		d.out.WriteByte(':')
 		if err := d.value(f.of, depth+1); err != nil {
-			return document.In(f.name, err)
+			return document.InField(f.name, err)
 		}
 	}
 	d.out.WriteByte('}')
 	return nil
 }
 
-// blocks reads an array or a map, which is encoded as blocks of items, each preceded by its item count. A negative count is
+// decodeBlocks reads an array or a map, which is encoded as blocks of items, each preceded by its item count. A negative count is
 // followed by the block's size in bytes.
-func (d *decoder) blocks(n *node, depth int) error {
+func (d *decoder) decodeBlocks(n *node, depth int) error {
 	brackets := "[]"
 	if n.kind == kindMap {
 		brackets = "{}"
 	}
 	d.out.WriteByte(brackets[0])
 	separator := ""
-	for signed := d.long(); signed != 0; signed = d.long() {
+	for signed := d.readLong(); signed != 0; signed = d.readLong() {
 		count := uint64(signed)
 		if signed < 0 {
 			count = -count
-			d.long()
+			d.readLong()
 		}
 		for range count {
 			d.out.WriteString(separator)
 			separator = ","
 			if n.kind == kindMap {
-				if err := d.text(d.take(d.long()), false); err != nil {
+				if err := d.text(d.take(d.readLong()), false); err != nil {
 					return err
 				}
 				d.out.WriteByte(':')

@@ -32,10 +32,10 @@ type encoder struct {
 	inDefault bool // encoding a default, in which union values never name their branch
 }
 
-func (e *encoder) long(n int64) { e.out = binary.AppendVarint(e.out, n) }
+func (e *encoder) appendLong(n int64) { e.out = binary.AppendVarint(e.out, n) }
 
 func (e *encoder) text(s string) {
-	e.long(int64(len(s)))
+	e.appendLong(int64(len(s)))
 	e.out = append(e.out, s...)
 }
 
@@ -45,19 +45,19 @@ func (e *encoder) value(n *node, v *document.Value, depth int) error {
 	}
 	switch k := n.kind; {
 	case k == kindUnion:
-		return e.union(n, v, depth)
+		return e.encodeUnion(n, v, depth)
 	case k == kindRecord && v.Kind == document.Object:
 		return e.record(n, v, depth)
 	case k == kindArray && v.Kind == document.Array, k == kindMap && v.Kind == document.Object:
-		return e.items(n, v, depth)
-	case e.simple(n, v):
+		return e.encodeItems(n, v, depth)
+	case e.encodeSimple(n, v):
 		return nil
 	}
-	return document.Mismatchf("the value is not a valid %s", n.fullName().shown())
+	return document.Mismatchf("the value is not a valid %s", n.fullName().displayName())
 }
 
-// simple appends a value of a primitive, enum or fixed type. It returns false if the value is not of that type.
-func (e *encoder) simple(n *node, v *document.Value) bool {
+// encodeSimple appends a value of a primitive, enum or fixed type. It returns false if the value is not of that type.
+func (e *encoder) encodeSimple(n *node, v *document.Value) bool {
 	switch k := n.kind; {
 	case k == kindNull:
 		return v.Kind == document.Null
@@ -69,7 +69,7 @@ func (e *encoder) simple(n *node, v *document.Value) bool {
 		return true
 	case (k == kindInt || k == kindLong) && v.Kind == document.Number:
 		i, err := strconv.ParseInt(v.Text, 10, 64)
-		e.long(i)
+		e.appendLong(i)
 		return err == nil && (k == kindLong || int64(int32(i)) == i)
 	case k == kindFloat && isFloat(v):
 		f, err := strconv.ParseFloat(v.Text, 32)
@@ -87,7 +87,7 @@ func (e *encoder) simple(n *node, v *document.Value) bool {
 	case k == kindEnum && n.symbolSet[v.Text]:
 		i := slices.Index(n.symbols, v.Text)
 		e.steps += i / 16
-		e.long(int64(i))
+		e.appendLong(int64(i))
 		return true
 	case k == kindBytes || k == kindFixed:
 		b := make([]byte, 0, len(v.Text))
@@ -98,7 +98,7 @@ func (e *encoder) simple(n *node, v *document.Value) bool {
 			b = append(b, byte(r))
 		}
 		if k == kindBytes {
-			e.long(int64(len(b)))
+			e.appendLong(int64(len(b)))
 		}
 		e.out = append(e.out, b...)
 		return k == kindBytes || int64(len(b)) == n.size
@@ -110,12 +110,12 @@ func isFloat(v *document.Value) bool {
 	return v.Kind == document.Number || v.Kind == document.Text && (v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity")
 }
 
-func (e *encoder) union(n *node, v *document.Value, depth int) error {
+func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 	if v.Kind == document.Object && len(v.Keys) == 1 && !e.inDefault {
 		e.steps += len(n.branches) * (8 + len(v.Keys[0])/8) / 64
 		name := nameOf(v.Keys[0], "")
 		if i := slices.IndexFunc(n.branches, func(b *node) bool { return b.fullName() == name }); i >= 0 {
-			e.long(int64(i))
+			e.appendLong(int64(i))
 			return e.value(n.branches[i], &v.Items[0], depth+1)
 		}
 	}
@@ -128,7 +128,7 @@ func (e *encoder) union(n *node, v *document.Value, depth int) error {
 			continue // without a type name, "NaN" is taken as a string, not as a float
 		}
 		e.out = e.out[:start]
-		e.long(int64(i))
+		e.appendLong(int64(i))
 		if err = e.value(b, v, depth+1); err == nil || errors.Is(err, document.ErrDataTooLarge) {
 			return err
 		}
@@ -160,15 +160,15 @@ func (e *encoder) record(n *node, v *document.Value, depth int) error {
 			return document.Mismatchf("the field %q is missing", f.name)
 		}
 		if err := e.value(f.of, given, depth+1); err != nil {
-			return document.In(f.name, err)
+			return document.InField(f.name, err)
 		}
 	}
 	return nil
 }
 
-func (e *encoder) items(n *node, v *document.Value, depth int) error {
+func (e *encoder) encodeItems(n *node, v *document.Value, depth int) error {
 	if len(v.Items) > 0 {
-		e.long(int64(len(v.Items)))
+		e.appendLong(int64(len(v.Items)))
 	}
 	for i := range v.Items {
 		if n.kind == kindMap {
@@ -176,9 +176,9 @@ func (e *encoder) items(n *node, v *document.Value, depth int) error {
 			e.text(v.Keys[i])
 		}
 		if err := e.value(n.items, &v.Items[i], depth+1); err != nil {
-			return document.In(strconv.Itoa(i), err)
+			return document.InField(strconv.Itoa(i), err)
 		}
 	}
-	e.long(0)
+	e.appendLong(0)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // are compared without their namespaces, and logical types are ignored.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var r resolution
-	r.reads(s.root, writer.root, nil)
+	r.canRead(s.root, writer.root, nil)
 	return r.Result()
 }
 
@@ -19,7 +19,7 @@ type resolution struct {
 	document.Comparison[node]
 }
 
-func (r *resolution) reads(reader, writer *node, at *document.Place) bool {
+func (r *resolution) canRead(reader, writer *node, at *document.Place) bool {
 	if !r.Step(1) {
 		return false
 	}
@@ -27,20 +27,20 @@ func (r *resolution) reads(reader, writer *node, at *document.Place) bool {
 	case writer.kind == kindUnion: // the reader has to read every branch
 		all := true
 		for _, b := range writer.branches {
-			all = r.reads(reader, b, at) && all
+			all = r.canRead(reader, b, at) && all
 		}
 		return all
 	case reader.kind == kindUnion:
 		found := r.Try(func() bool {
-			return slices.ContainsFunc(reader.branches, func(b *node) bool { return r.reads(b, writer, at) })
+			return slices.ContainsFunc(reader.branches, func(b *node) bool { return r.canRead(b, writer, at) })
 		})
-		return found || r.Fail(at, "MISSING_UNION_BRANCH: the reader's union has no branch for %s", writer.fullName().shown())
+		return found || r.Fail(at, "MISSING_UNION_BRANCH: the reader's union has no branch for %s", writer.fullName().displayName())
 	case reader.kind != writer.kind:
-		return promotes(writer.kind, reader.kind) || r.Fail(at, "TYPE_MISMATCH: the reader expects %s, the writer has %s", reader.fullName(), writer.fullName().shown())
+		return canPromote(writer.kind, reader.kind) || r.Fail(at, "TYPE_MISMATCH: the reader expects %s, the writer has %s", reader.fullName(), writer.fullName().displayName())
 	}
 	switch reader.kind {
 	case kindArray, kindMap:
-		return r.reads(reader.items, writer.items, at)
+		return r.canRead(reader.items, writer.items, at)
 	case kindRecord, kindEnum, kindFixed:
 		return r.Once(reader, writer, at, func() bool { return r.readsNamed(reader, writer, at) })
 	}
@@ -53,7 +53,7 @@ func (r *resolution) readsNamed(reader, writer *node, at *document.Place) bool {
 		r.Step(len(reader.aliases))
 	}
 	if reader.local != writer.local && !slices.Contains(reader.aliases, writer.name) {
-		return r.Fail(at, "NAME_MISMATCH: the reader expects %s, the writer has %s", reader.shown(), writer.shown())
+		return r.Fail(at, "NAME_MISMATCH: the reader expects %s, the writer has %s", reader.displayName(), writer.displayName())
 	}
 	switch reader.kind {
 	case kindFixed:
@@ -73,8 +73,8 @@ func (r *resolution) readsNamed(reader, writer *node, at *document.Place) bool {
 	return r.readsRecord(reader, writer, at)
 }
 
-// promotes reports whether a reader of one primitive type can read values of another one.
-func promotes(from, to kind) bool {
+// canPromote reports whether a reader of one primitive type can read values of another one.
+func canPromote(from, to kind) bool {
 	switch to {
 	case kindLong:
 		return from == kindInt
@@ -104,7 +104,7 @@ func (r *resolution) readsRecord(reader, writer *node, at *document.Place) bool 
 		w := writer.fieldFor(f)
 		switch {
 		case w != nil:
-			all = r.reads(f.of, w.of, here) && all
+			all = r.canRead(f.of, w.of, here) && all
 		case f.initial == nil:
 			all = r.Fail(here, "READER_FIELD_MISSING_DEFAULT_VALUE: the writer has no field %s, and the reader's has no default", f.name)
 		}

@@ -120,8 +120,10 @@ func (n *node) fullName() name {
 	return n.name
 }
 
-// shown returns the name, truncated for use in an error message.
-func (n name) shown() string { return name{document.Shown(n.space), document.Shown(n.local)}.String() }
+// displayName returns the name, truncated for use in an error message.
+func (n name) displayName() string {
+	return name{document.Truncate(n.space), document.Truncate(n.local)}.String()
+}
 
 // maxDefaultChecks limits the work to check defaults. A default of a union is tried with each branch, whose records can
 // contain unions again, so the work can grow exponentially.
@@ -145,12 +147,12 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	}
 	// Defaults are checked last, because the types that they refer to are complete only now.
 	for _, f := range p.defaults {
-		fits, err := p.fits(f.of, f.initial)
+		fits, err := p.isValidDefault(f.of, f.initial)
 		if err != nil {
 			return nil, err
 		}
 		if !fits {
-			return nil, fmt.Errorf("the default of field %s is not a valid %s", f.owner.shown()+"."+document.Shown(f.name), f.of.fullName().shown())
+			return nil, fmt.Errorf("the default of field %s is not a valid %s", f.owner.displayName()+"."+document.Truncate(f.name), f.of.fullName().displayName())
 		}
 	}
 	return &Schema{root}, nil
@@ -180,7 +182,7 @@ func (p *parser) parse(v *document.Value, space string) (*node, error) {
 		if k, ok := primitives[v.Text]; ok {
 			return &node{kind: k}, nil
 		}
-		return p.reference(v.Text, space)
+		return p.resolveReference(v.Text, space)
 	case document.Array:
 		return p.parseUnion(v, space)
 	case document.Object:
@@ -189,7 +191,7 @@ func (p *parser) parse(v *document.Value, space string) (*node, error) {
 	return nil, fmt.Errorf("a type must be a name, an object or a list, not %.100s", v.Text)
 }
 
-func (p *parser) reference(text, space string) (*node, error) {
+func (p *parser) resolveReference(text, space string) (*node, error) {
 	full := nameOf(text, space)
 	if n := p.named[full]; n != nil {
 		return n, nil
@@ -197,7 +199,7 @@ func (p *parser) reference(text, space string) (*node, error) {
 	if n := p.named[nameOf(text, "")]; n != nil { // as in Avro's own parser, a type without a namespace is also found from within one
 		return n, nil
 	}
-	return nil, fmt.Errorf("there is no type %q", full.shown())
+	return nil, fmt.Errorf("there is no type %q", full.displayName())
 }
 
 func (p *parser) parseUnion(v *document.Value, space string) (*node, error) {
@@ -213,7 +215,7 @@ func (p *parser) parseUnion(v *document.Value, space string) (*node, error) {
 		}
 		full := b.fullName()
 		if seen[full] {
-			return nil, fmt.Errorf("a union has %s twice", full.shown())
+			return nil, fmt.Errorf("a union has %s twice", full.displayName())
 		}
 		seen[full] = true
 		n.branches = append(n.branches, b)
@@ -248,7 +250,7 @@ func (p *parser) parseObject(v *document.Value, space string) (*node, error) {
 		n.items, err = p.parse(items, space)
 		return n, err
 	}
-	return p.reference(t.Text, space)
+	return p.resolveReference(t.Text, space)
 }
 
 // Attributes that Avro defines. All others are properties.
@@ -284,16 +286,16 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 		return nil, fmt.Errorf("a type cannot have the name %s", n.local)
 	}
 	if p.named[n.name] != nil {
-		return nil, fmt.Errorf("the type %s is defined twice", n.shown())
+		return nil, fmt.Errorf("the type %s is defined twice", n.displayName())
 	}
 	p.named[n.name] = n
 	var err error
 	if n.doc, err = textOf(v, "doc"); err != nil {
-		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
 	aliases, err := namesOf(v, "aliases")
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
 	if err := p.addAliases(n, aliases); err != nil {
 		return nil, err
@@ -315,7 +317,7 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 		err = p.readFields(n, v)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", n.shown(), err)
+		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
 	return n, nil
 }
@@ -404,7 +406,7 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 			return err
 		}
 		if n.symbolSet[s] {
-			return fmt.Errorf("symbol %s appears twice", document.Shown(s))
+			return fmt.Errorf("symbol %s appears twice", document.Truncate(s))
 		}
 		n.symbolSet[s] = true
 	}
@@ -436,7 +438,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 			return err
 		}
 		if _, twice := n.byName[*name]; twice {
-			return fmt.Errorf("field %s appears twice", document.Shown(*name))
+			return fmt.Errorf("field %s appears twice", document.Truncate(*name))
 		}
 		n.byName[*name] = i
 		f.name, f.owner, f.props = *name, n, propertiesOf(fv, fieldAttributes)
@@ -457,11 +459,11 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		case strings.EqualFold(*order, "descending") || strings.EqualFold(*order, "ignore"):
 			f.order = strings.ToLower(*order)
 		default:
-			return fmt.Errorf("field %s: %.100q is not a valid sort order", document.Shown(f.name), *order)
+			return fmt.Errorf("field %s: %.100q is not a valid sort order", document.Truncate(f.name), *order)
 		}
 		t := fv.Get("type")
 		if t == nil {
-			return fmt.Errorf("field %s has no type", document.Shown(f.name))
+			return fmt.Errorf("field %s has no type", document.Truncate(f.name))
 		}
 		if f.of, err = p.parse(t, n.space); err != nil {
 			return err
@@ -502,8 +504,8 @@ func namesOf(v *document.Value, attribute string) (names []string, err error) {
 	return names, nil
 }
 
-// fits reports whether a default is valid for a type. For a union it must be valid for one of the branches.
-func (p *parser) fits(n *node, v *document.Value) (bool, error) {
+// isValidDefault reports whether a default is valid for a type. For a union it must be valid for one of the branches.
+func (p *parser) isValidDefault(n *node, v *document.Value) (bool, error) {
 	if p.defaultChecks++; p.defaultChecks > maxDefaultChecks {
 		return false, errors.New("the defaults of the schema are too complex")
 	}
@@ -524,14 +526,14 @@ func (p *parser) fits(n *node, v *document.Value) (bool, error) {
 			return false, nil
 		}
 		for i := range v.Items {
-			if ok, err := p.fits(n.items, &v.Items[i]); !ok {
+			if ok, err := p.isValidDefault(n.items, &v.Items[i]); !ok {
 				return false, err
 			}
 		}
 		return true, nil
 	case kindUnion:
 		for _, b := range n.branches {
-			if ok, err := p.fits(b, v); ok || err != nil {
+			if ok, err := p.isValidDefault(b, v); ok || err != nil {
 				return ok, err
 			}
 		}
@@ -548,7 +550,7 @@ func (p *parser) fits(n *node, v *document.Value) (bool, error) {
 			return false, nil
 		}
 		if given != nil {
-			if ok, err := p.fits(f.of, given); !ok {
+			if ok, err := p.isValidDefault(f.of, given); !ok {
 				return false, err
 			}
 		}

@@ -34,7 +34,7 @@ func (w *textWriter) write(n *node, space string) {
 	case kindUnion:
 		w.b.WriteByte('[')
 		for i, b := range n.branches {
-			w.comma(i)
+			w.writeComma(i)
 			w.write(b, space)
 		}
 		w.b.WriteByte(']')
@@ -53,7 +53,7 @@ func (w *textWriter) write(n *node, space string) {
 		w.b.WriteString(`{"type":`)
 		w.text(n.kind.String())
 	}
-	w.properties(n.props)
+	w.writeProperties(n.props)
 	w.b.WriteByte('}')
 }
 
@@ -69,36 +69,36 @@ func (w *textWriter) writeNamed(n *node, space string) {
 	} else {
 		w.text(n.kind.String())
 	}
-	w.attribute("name", n.local)
+	w.writeAttribute("name", n.local)
 	if n.space != space {
-		w.attribute("namespace", n.space)
+		w.writeAttribute("namespace", n.space)
 	}
 	if n.doc != nil {
-		w.attribute("doc", *n.doc)
+		w.writeAttribute("doc", *n.doc)
 	}
 	switch n.kind {
 	case kindRecord:
 		w.b.WriteString(`,"fields":[`)
 		for i := range n.fields {
-			w.comma(i)
-			w.field(&n.fields[i], n.space)
+			w.writeComma(i)
+			w.writeField(&n.fields[i], n.space)
 		}
 		w.b.WriteByte(']')
 	case kindEnum:
-		w.names("symbols", n.symbols)
+		w.writeNames("symbols", n.symbols)
 		if n.defaultSymbol != nil {
-			w.attribute("default", *n.defaultSymbol)
+			w.writeAttribute("default", *n.defaultSymbol)
 		}
 	case kindFixed:
 		w.b.WriteString(`,"size":` + strconv.FormatInt(n.size, 10))
 	}
-	w.properties(n.props)
+	w.writeProperties(n.props)
 	if len(n.aliases) > 0 {
 		aliases := make([]string, len(n.aliases))
 		for i, a := range n.aliases {
 			aliases[i] = a.relativeTo(n.space)
 		}
-		w.names("aliases", aliases)
+		w.writeNames("aliases", aliases)
 	}
 	w.b.WriteByte('}')
 }
@@ -111,29 +111,29 @@ func (n name) relativeTo(space string) string {
 	return n.String()
 }
 
-func (w *textWriter) field(f *field, space string) {
+func (w *textWriter) writeField(f *field, space string) {
 	w.b.WriteString(`{"name":`)
 	w.text(f.name)
 	w.b.WriteString(`,"type":`)
 	w.write(f.of, space)
 	if f.doc != nil {
-		w.attribute("doc", *f.doc)
+		w.writeAttribute("doc", *f.doc)
 	}
 	if f.initial != nil {
 		w.b.WriteString(`,"default":`)
 		w.value(f.initial)
 	}
 	if f.order != "" {
-		w.attribute("order", f.order)
+		w.writeAttribute("order", f.order)
 	}
 	if len(f.aliases) > 0 {
-		w.names("aliases", f.aliases)
+		w.writeNames("aliases", f.aliases)
 	}
-	w.properties(f.props)
+	w.writeProperties(f.props)
 	w.b.WriteByte('}')
 }
 
-func (w *textWriter) properties(props []property) {
+func (w *textWriter) writeProperties(props []property) {
 	if w.normalize {
 		props = slices.Clone(props)
 		slices.SortFunc(props, func(a, b property) int { return strings.Compare(a.key, b.key) })
@@ -146,21 +146,21 @@ func (w *textWriter) properties(props []property) {
 	}
 }
 
-func (w *textWriter) attribute(name, text string) {
+func (w *textWriter) writeAttribute(name, text string) {
 	w.b.WriteString(`,"` + name + `":`)
 	w.text(text)
 }
 
-func (w *textWriter) names(attribute string, names []string) {
+func (w *textWriter) writeNames(attribute string, names []string) {
 	w.b.WriteString(`,"` + attribute + `":[`)
 	for i, name := range names {
-		w.comma(i)
+		w.writeComma(i)
 		w.text(name)
 	}
 	w.b.WriteByte(']')
 }
 
-func (w *textWriter) comma(i int) {
+func (w *textWriter) writeComma(i int) {
 	if i > 0 {
 		w.b.WriteByte(',')
 	}

@@ -39,7 +39,7 @@ type Place struct {
 func (p *Place) String() string {
 	var fields []string
 	for ; p != nil; p = p.In {
-		fields = append(fields, Shown(p.Field))
+		fields = append(fields, Truncate(p.Field))
 	}
 	slices.Reverse(fields)
 	return "/" + strings.Join(fields, "/")
@@ -48,8 +48,8 @@ func (p *Place) String() string {
 // maxShownBytes is how much of a name messages show.
 const maxShownBytes = 100
 
-// Shown truncates a text that a client has chosen, for use in a message.
-func Shown(text string) string {
+// Truncate truncates a text that a client has chosen, for use in a message.
+func Truncate(text string) string {
 	if len(text) > maxShownBytes {
 		return strings.ToValidUTF8(text[:maxShownBytes], "") + "…"
 	}
@@ -107,7 +107,7 @@ func (c *Comparison[T]) Fail(at *Place, format string, args ...any) bool {
 	if c.trying == 0 && len(c.problems) < maxProblems {
 		for i, a := range args {
 			if text, ok := a.(string); ok {
-				args[i] = Shown(text)
+				args[i] = Truncate(text)
 			}
 		}
 		c.problems = append(c.problems, fmt.Sprintf(format, args...)+" (at "+at.String()+")")

@@ -27,10 +27,10 @@ type Mismatch struct {
 // Mismatchf returns a Mismatch. String arguments are truncated with Shown.
 func Mismatchf(format string, args ...any) error { return &Mismatch{format: format, args: args} }
 
-// In adds an enclosing field to the path of err, if err is a Mismatch, and returns err.
-func In(field string, err error) error {
+// InField adds an enclosing field to the path of err, if err is a Mismatch, and returns err.
+func InField(field string, err error) error {
 	if m, ok := err.(*Mismatch); ok {
-		m.path = append(m.path, Shown(field))
+		m.path = append(m.path, Truncate(field))
 	}
 	return err
 }
@@ -41,7 +41,7 @@ func (m *Mismatch) Error() string {
 	slices.Reverse(path)
 	for i, a := range args {
 		if text, ok := a.(string); ok {
-			args[i] = Shown(text)
+			args[i] = Truncate(text)
 		}
 	}
 	return fmt.Sprintf(m.format, args...) + " (at /" + strings.Join(path, "/") + ")"

@@ -80,11 +80,11 @@ func (r *reader) value(depth int) (v Value, err error) {
 	}
 	switch r.next() {
 	case '[':
-		return r.container(Array, ']', depth)
+		return r.readContainer(Array, ']', depth)
 	case '{':
-		return r.container(Object, '}', depth)
+		return r.readContainer(Object, '}', depth)
 	case '"':
-		return Value{Kind: Text, Text: r.quoted()}, nil
+		return Value{Kind: Text, Text: r.readString()}, nil
 	case 'n':
 		v.Kind = Null
 	case 't', 'f':
@@ -100,8 +100,8 @@ func (r *reader) value(depth int) (v Value, err error) {
 	return v, nil
 }
 
-// quoted reads a JSON string. Invalid characters become U+FFFD.
-func (r *reader) quoted() string {
+// readString reads a JSON string. Invalid characters become U+FFFD.
+func (r *reader) readString() string {
 	start := r.pos
 	r.pos += 2 + strings.IndexByte(r.text[start+1:], '"')
 	if text := r.text[start+1 : r.pos-1]; !strings.Contains(text, `\`) && utf8.ValidString(text) {
@@ -117,12 +117,12 @@ func (r *reader) quoted() string {
 	return string(text)
 }
 
-func (r *reader) container(kind Kind, end byte, depth int) (Value, error) {
+func (r *reader) readContainer(kind Kind, end byte, depth int) (Value, error) {
 	v := Value{Kind: kind}
 	firstItem, firstKey := len(r.items), len(r.keys)
 	for r.pos++; r.next() != end; {
 		if kind == Object {
-			r.keys = append(r.keys, r.quoted())
+			r.keys = append(r.keys, r.readString())
 		}
 		item, err := r.value(depth + 1)
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 // two ways: a required property that has a default may be missing, and the branches of a oneOf are assumed not to overlap.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var c comparison
-	c.reads(s.root, writer.root, nil)
+	c.canRead(s.root, writer.root, nil)
 	return c.Result()
 }
 
@@ -33,8 +33,8 @@ const stepsPerPair = 8
 // anything is a schema that accepts every value. It replaces nil where a non-nil node is needed.
 var anything = &node{types: allTypes}
 
-// reads reports whether the reader accepts all that the writer accepts. A nil node accepts everything.
-func (c *comparison) reads(reader, writer *node, at *document.Place) bool {
+// canRead reports whether the reader accepts all that the writer accepts. A nil node accepts everything.
+func (c *comparison) canRead(reader, writer *node, at *document.Place) bool {
 	if reader == nil {
 		return true
 	}
@@ -54,12 +54,12 @@ func (c *comparison) reads(reader, writer *node, at *document.Place) bool {
 }
 
 func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
-	all := c.meets(reader, writer, at)
+	all := c.meetsConditions(reader, writer, at)
 	if !all && c.IsTrying() {
 		return false
 	}
 	for _, part := range reader.all {
-		all = c.reads(part, writer, at) && all
+		all = c.canRead(part, writer, at) && all
 	}
 	for _, choice := range [][]*node{reader.any, reader.one} {
 		if choice != nil && !c.Try(func() bool { return c.hasBranch(choice, writer, at) }) {
@@ -74,7 +74,7 @@ func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
 
 // hasBranch reports whether each value that the writer accepts fits a branch of the reader.
 func (c *comparison) hasBranch(branches []*node, writer *node, at *document.Place) bool {
-	if slices.ContainsFunc(branches, func(b *node) bool { return c.reads(b, writer, at) }) {
+	if slices.ContainsFunc(branches, func(b *node) bool { return c.canRead(b, writer, at) }) {
 		return true
 	}
 	return c.throughParts(writer, func(part *node) bool { return part != nil && c.Step(1) && c.hasBranch(branches, part, at) })
@@ -103,9 +103,9 @@ func (c *comparison) throughParts(writer *node, isMet func(part *node) bool) boo
 // satisfies the reader's keywords of that group.
 type condition func(c *comparison, reader, writer *node, at *document.Place) bool
 
-// meets reports whether the writer's values meet the reader's own conditions, ignoring the reader's combined schemas. For
+// meetsConditions reports whether the writer's values meet the reader's own conditions, ignoring the reader's combined schemas. For
 // each kind of condition, either the writer itself or its combined schemas must be at least as strict as the reader.
-func (c *comparison) meets(reader, writer *node, at *document.Place) bool {
+func (c *comparison) meetsConditions(reader, writer *node, at *document.Place) bool {
 	all := true
 	for _, is := range [...]condition{(*comparison).meetsTypes, (*comparison).meetsEnum, (*comparison).meetsNumbers, (*comparison).meetsTexts,
 		(*comparison).meetsArray, (*comparison).meetsObject, (*comparison).meetsNot, (*comparison).meetsOthers} {
@@ -138,7 +138,7 @@ func (c *comparison) meetsTypes(reader, writer *node, at *document.Place) bool {
 }
 
 func (c *comparison) meetsNot(reader, writer *node, at *document.Place) bool {
-	if reader.not == nil || writer.not != nil && c.Try(func() bool { return c.reads(writer.not, reader.not, at) }) {
+	if reader.not == nil || writer.not != nil && c.Try(func() bool { return c.canRead(writer.not, reader.not, at) }) {
 		return true
 	}
 	return c.Fail(at, "NOT_TYPE_EXTENDED: the reader's schema in \"not\" excludes more than the writer's")
@@ -155,7 +155,7 @@ func (c *comparison) meetsOthers(reader, writer *node, at *document.Place) bool 
 }
 
 // hasOnly reports whether the node has an enum or const, and all its values are of the accepted types.
-func (n *node) hasOnly(accepted types) bool { return n.enum != nil && n.enumTypes&^accepted == 0 }
+func (n *node) hasOnly(accepted typeSet) bool { return n.enum != nil && n.enumTypes&^accepted == 0 }
 
 func (c *comparison) equal(a, b *document.Value) bool {
 	if b == nil || a.Kind != b.Kind || a.Text != b.Text || len(a.Items) != len(b.Items) || !c.Step(1+len(a.Items)) {
@@ -261,9 +261,9 @@ func (c *comparison) meetsArray(reader, writer *node, at *document.Place) bool {
 		if !c.Step(1) {
 			return false
 		}
-		all = c.reads(reader.item(i), writer.item(i), inside) && all
+		all = c.canRead(reader.item(i), writer.item(i), inside) && all
 	}
-	return c.reads(reader.items, writer.items, inside) && all
+	return c.canRead(reader.items, writer.items, inside) && all
 }
 
 func (n *node) item(i int) *node {
@@ -300,14 +300,14 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 		if !c.Step(1) || !all && c.IsTrying() {
 			return false
 		}
-		all = c.reads(reader.properties[name], writer.property(name), &document.Place{In: at, Field: name}) && all
+		all = c.canRead(reader.properties[name], writer.property(name), &document.Place{In: at, Field: name}) && all
 	}
 	for _, name := range writer.propertyNames {
 		if !c.Step(1) || !all && c.IsTrying() {
 			return false
 		}
 		if _, both := reader.properties[name]; !both {
-			all = c.reads(reader.additional, writer.properties[name], &document.Place{In: at, Field: name}) && all
+			all = c.canRead(reader.additional, writer.properties[name], &document.Place{In: at, Field: name}) && all
 		}
 	}
 	for _, pattern := range reader.patternNames {
@@ -318,18 +318,18 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 		if !ok {
 			of = writer.additional
 		}
-		all = c.reads(reader.patterns[pattern], of, &document.Place{In: at, Field: pattern}) && all
+		all = c.canRead(reader.patterns[pattern], of, &document.Place{In: at, Field: pattern}) && all
 	}
 	for _, pattern := range writer.patternNames {
 		if !c.Step(1) || !all && c.IsTrying() {
 			return false
 		}
 		if _, both := reader.patterns[pattern]; !both {
-			all = c.reads(reader.additional, writer.patterns[pattern], &document.Place{In: at, Field: pattern}) && all
+			all = c.canRead(reader.additional, writer.patterns[pattern], &document.Place{In: at, Field: pattern}) && all
 		}
 	}
 	others := &document.Place{In: at, Field: "additionalProperties"}
-	return c.reads(reader.additional, writer.additional, others) && c.reads(reader.names, writer.names, others) && all
+	return c.canRead(reader.additional, writer.additional, others) && c.canRead(reader.names, writer.names, others) && all
 }
 
 func (n *node) property(name string) *node {

@@ -161,7 +161,7 @@ func TestBranchesAreToldApartAtOnce(t *testing.T) {
 	}
 	s := mustParse(t, `{"anyOf":[`+strings.Join(branches, ",")+`]}`)
 	var c comparison
-	if !c.reads(s.root, mustParse(t, s.Text(false)).root, nil) || c.Steps() > 10_000*stepsPerPair {
+	if !c.canRead(s.root, mustParse(t, s.Text(false)).root, nil) || c.Steps() > 10_000*stepsPerPair {
 		t.Errorf("%d steps for 5000 properties", c.Steps())
 	}
 }

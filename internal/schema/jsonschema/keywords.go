@@ -11,14 +11,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-// keywords reads the keywords of one schema. It keeps the first error in the field err.
-type keywords struct {
+// keywordReader reads the keywords of one schema. It keeps the first error in the field err.
+type keywordReader struct {
 	p   *parser
 	l   location
 	err error
 }
 
-func (k *keywords) fail(keyword, want string) {
+func (k *keywordReader) fail(keyword, want string) {
 	if k.err == nil {
 		k.err = fmt.Errorf("%q is not %s", keyword, want)
 	}
@@ -26,7 +26,7 @@ func (k *keywords) fail(keyword, want string) {
 
 // get returns the value of a keyword, or nil if the schema does not have the keyword. If the value is not of one of the
 // given kinds, get records an error and returns nil.
-func (k *keywords) get(keyword, want string, kinds ...document.Kind) *document.Value {
+func (k *keywordReader) get(keyword, want string, kinds ...document.Kind) *document.Value {
 	v := k.l.v.Get(keyword)
 	if v != nil && !slices.Contains(kinds, v.Kind) {
 		k.fail(keyword, want)
@@ -35,14 +35,14 @@ func (k *keywords) get(keyword, want string, kinds ...document.Kind) *document.V
 	return v
 }
 
-func (k *keywords) text(keyword string) *string {
+func (k *keywordReader) text(keyword string) *string {
 	if v := k.get(keyword, "a text", document.Text); v != nil {
 		return &v.Text
 	}
 	return nil
 }
 
-func (k *keywords) number(keyword string) *float64 {
+func (k *keywordReader) number(keyword string) *float64 {
 	v := k.get(keyword, "a number", document.Number)
 	if v == nil {
 		return nil
@@ -55,7 +55,7 @@ func (k *keywords) number(keyword string) *float64 {
 	return &number
 }
 
-func (k *keywords) texts(keyword string) (list []string) {
+func (k *keywordReader) strings(keyword string) (list []string) {
 	v := k.get(keyword, "a list", document.Array)
 	if v == nil {
 		return nil
@@ -70,7 +70,7 @@ func (k *keywords) texts(keyword string) (list []string) {
 	return list
 }
 
-func (k *keywords) reference(reference string) *node {
+func (k *keywordReader) reference(reference string) *node {
 	l, known, err := k.p.find(k.l.base, reference)
 	if k.err != nil || err != nil || !known {
 		if k.err == nil {
@@ -87,7 +87,7 @@ func (k *keywords) reference(reference string) *node {
 	return k.at(l)
 }
 
-func (k *keywords) at(l location) *node {
+func (k *keywordReader) at(l location) *node {
 	if k.err != nil {
 		return nil
 	}
@@ -96,14 +96,14 @@ func (k *keywords) at(l location) *node {
 	return n
 }
 
-func (k *keywords) schema(keyword string) *node {
+func (k *keywordReader) schema(keyword string) *node {
 	if v := k.l.v.Get(keyword); v != nil {
 		return k.at(location{v, k.l.base})
 	}
 	return nil
 }
 
-func (k *keywords) schemas(keyword string) (list []*node) {
+func (k *keywordReader) schemas(keyword string) (list []*node) {
 	v := k.get(keyword, "a list", document.Array)
 	if v == nil {
 		return nil
@@ -117,7 +117,7 @@ func (k *keywords) schemas(keyword string) (list []*node) {
 	return list
 }
 
-func (k *keywords) schemasByName(keyword string) map[string]*node {
+func (k *keywordReader) schemasByName(keyword string) map[string]*node {
 	v := k.get(keyword, "an object", document.Object)
 	if v == nil {
 		return nil
@@ -130,11 +130,11 @@ func (k *keywords) schemasByName(keyword string) map[string]*node {
 }
 
 // readValues reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
-func (k *keywords) readValues(n *node) {
+func (k *keywordReader) readValues(n *node) {
 	if v := k.get("type", "a type or a list of types", document.Text, document.Array); v != nil {
 		names := []string{v.Text}
 		if v.Kind == document.Array {
-			names = k.texts("type")
+			names = k.strings("type")
 		}
 		n.types = 0
 		for _, name := range names {
@@ -170,7 +170,7 @@ func (k *keywords) readValues(n *node) {
 }
 
 // value returns a value of enum or const as sorted JSON. After an error it returns null.
-func (k *keywords) value(v *document.Value) string {
+func (k *keywordReader) value(v *document.Value) string {
 	if k.err == nil && k.p.valueBytes > maxValueBytes {
 		k.err = fmt.Errorf("the values of enum and const have more than %d bytes", maxValueBytes)
 	}
@@ -184,7 +184,7 @@ func (k *keywords) value(v *document.Value) string {
 
 // typesOf returns the type of a JSON value. A number that is not an integer has both typeInteger and typeNumber, like the
 // schema type "number".
-func typesOf(value string) types {
+func typesOf(value string) typeSet {
 	switch value[0] {
 	case 'n':
 		return typeNull
@@ -205,7 +205,7 @@ func typesOf(value string) types {
 
 // bound reads a numeric bound and returns its inclusive and its exclusive form. In draft 4, the exclusive keyword is a
 // boolean that modifies the inclusive one.
-func (k *keywords) bound(inclusive, exclusive string) (with, without *float64) {
+func (k *keywordReader) bound(inclusive, exclusive string) (with, without *float64) {
 	with = k.number(inclusive)
 	switch v := k.l.v.Get(exclusive); {
 	case v == nil || v.Kind == document.Boolean && v.Text == "false":
@@ -217,7 +217,7 @@ func (k *keywords) bound(inclusive, exclusive string) (with, without *float64) {
 }
 
 // readStructure reads the keywords for arrays and objects, and those that combine schemas, such as allOf.
-func (k *keywords) readStructure(n *node) {
+func (k *keywordReader) readStructure(n *node) {
 	n.all = append(n.all, k.schemas("allOf")...)
 	n.any, n.one, n.not = k.schemas("anyOf"), k.schemas("oneOf"), k.schema("not")
 
@@ -234,7 +234,7 @@ func (k *keywords) readStructure(n *node) {
 	n.maxProperties, n.minProperties = k.number("maxProperties"), k.number("minProperties")
 	// In draft 3, which is still in use, "required" is a boolean. That form is ignored.
 	if required := k.l.v.Get("required"); required != nil && required.Kind != document.Boolean {
-		n.required = k.texts("required")
+		n.required = k.strings("required")
 	}
 	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")
 	if n.properties != nil || n.patterns != nil {

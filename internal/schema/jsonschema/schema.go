@@ -19,11 +19,11 @@ type Schema struct {
 // keys.
 func (s *Schema) Text(normalize bool) string { return s.document.Compact(normalize) }
 
-// types is a set of JSON types. A schema that accepts numbers also accepts integers.
-type types uint8
+// typeSet is a set of JSON types. A schema that accepts numbers also accepts integers.
+type typeSet uint8
 
 const (
-	typeNull types = 1 << iota
+	typeNull typeSet = 1 << iota
 	typeBoolean
 	typeInteger
 	typeNumber
@@ -33,7 +33,7 @@ const (
 	allTypes = 1<<iota - 1
 )
 
-var typesByName = map[string]types{"null": typeNull, "boolean": typeBoolean, "integer": typeInteger, "number": typeInteger | typeNumber,
+var typesByName = map[string]typeSet{"null": typeNull, "boolean": typeBoolean, "integer": typeInteger, "number": typeInteger | typeNumber,
 	"string": typeString, "array": typeArray, "object": typeObject}
 
 // node is one schema: a set of conditions that a value has to meet. A missing condition is nil, and a nil *node accepts
@@ -42,9 +42,9 @@ type node struct {
 	never      bool // the schema is the literal false, which accepts no value
 	hasDefault bool
 
-	types     types           // never empty
+	types     typeSet         // never empty
 	enum      map[string]bool // the values that enum or const allows, as JSON with sorted keys
-	enumTypes types           // the types of the values in enum
+	enumTypes typeSet         // the types of the values in enum
 
 	all      []*node // allOf and $ref
 	any, one []*node
@@ -113,7 +113,7 @@ type base struct {
 }
 
 func baseOf(u *url.URL) *base {
-	address, _ := split(u)
+	address, _ := splitFragment(u)
 	return &base{u, address}
 }
 
@@ -151,13 +151,13 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 		}
 		l := location{&imported, baseOf(u)}
 		p.imports[i.Name] = l
-		if err := p.index(l); err != nil {
+		if err := p.indexIdentifiers(l); err != nil {
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
 	}
 	root := location{&v, baseOf(&url.URL{})}
 	p.byID[""] = root
-	if err := p.index(root); err != nil {
+	if err := p.indexIdentifiers(root); err != nil {
 		return nil, err
 	}
 	n, err := p.parse(root)
@@ -167,8 +167,8 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 	return &Schema{v, n}, nil
 }
 
-// enter returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
-func (p *parser) enter(v *document.Value, around *base) (location, error) {
+// subschemaLocation returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
+func (p *parser) subschemaLocation(v *document.Value, around *base) (location, error) {
 	id := v.Get(p.idKeyword)
 	if id == nil || id.Kind != document.Text || strings.HasPrefix(id.Text, "#") {
 		return location{v, around}, nil
@@ -191,17 +191,17 @@ func resolve(base *url.URL, reference string) (*url.URL, error) {
 	return nil, fmt.Errorf("%.200q is not a valid URI", reference)
 }
 
-// split returns an address without its fragment, and the fragment.
-func split(u *url.URL) (address, fragment string) {
+// splitFragment returns an address without its fragment, and the fragment.
+func splitFragment(u *url.URL) (address, fragment string) {
 	plain := *u
 	plain.Fragment, plain.RawFragment = "", ""
 	return plain.String(), u.Fragment
 }
 
-// index records the identifiers of all schemas in a document. It treats every object as a schema. That does no harm, because
+// indexIdentifiers records the identifiers of all schemas in a document. It treats every object as a schema. That does no harm, because
 // nothing refers to an identifier in an object that is not a schema.
-func (p *parser) index(l location) error {
-	l, err := p.enter(l.v, l.base)
+func (p *parser) indexIdentifiers(l location) error {
+	l, err := p.subschemaLocation(l.v, l.base)
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (p *parser) index(l location) error {
 	}
 	for i := range l.v.Items {
 		if item := &l.v.Items[i]; item.Kind == document.Object || item.Kind == document.Array {
-			if err := p.index(location{item, l.base}); err != nil {
+			if err := p.indexIdentifiers(location{item, l.base}); err != nil {
 				return err
 			}
 		}
@@ -235,7 +235,7 @@ func (p *parser) find(from *base, reference string) (l location, known bool, err
 			return l, false, err
 		}
 		var address string
-		address, fragment = split(u)
+		address, fragment = splitFragment(u)
 		if l, known = p.byID[address]; !known {
 			if l, known = p.imports[address]; !known {
 				return l, u.Host == "json-schema.org", nil
@@ -260,7 +260,7 @@ func (p *parser) find(from *base, reference string) (l location, known bool, err
 		if next == nil {
 			return l, false, nil
 		}
-		if l, err = p.enter(next, l.base); err != nil {
+		if l, err = p.subschemaLocation(next, l.base); err != nil {
 			return l, false, err
 		}
 	}
@@ -285,11 +285,11 @@ func (p *parser) parse(l location) (*node, error) {
 	default:
 		return nil, fmt.Errorf("a schema must be an object or a boolean, not %.100s", l.v.Text)
 	}
-	l, err := p.enter(l.v, l.base)
+	l, err := p.subschemaLocation(l.v, l.base)
 	if err != nil {
 		return nil, err
 	}
-	k := keywords{p: p, l: l}
+	k := keywordReader{p: p, l: l}
 	if reference := k.text("$ref"); reference != nil {
 		n.all = append(n.all, k.reference(*reference))
 		if !p.siblings {

@@ -41,16 +41,16 @@ type conditions struct {
 	when, then, otherwise    *node
 	contains                 *node
 	minContains, maxContains *float64
-	dependents               []dependent
+	dependents               []dependentSchema
 }
 
-// dependent is a schema that an object must match if it has a certain property.
-type dependent struct {
+// dependentSchema is a schema that an object must match if it has a certain property.
+type dependentSchema struct {
 	property string
 	schema   *node
 }
 
-func (k *keywords) readConditions() *conditions {
+func (k *keywordReader) readConditions() *conditions {
 	for _, keyword := range []string{"unevaluatedItems", "unevaluatedProperties"} {
 		if v := k.l.v.Get(keyword); v != nil && v.Text != "true" && k.err == nil {
 			k.err = fmt.Errorf("data cannot be checked with the keyword %s", keyword)
@@ -69,7 +69,7 @@ func (k *keywords) readConditions() *conditions {
 					schema.required = append(schema.required, name.Text)
 				}
 			}
-			c.dependents = append(c.dependents, dependent{all.Keys[i], schema})
+			c.dependents = append(c.dependents, dependentSchema{all.Keys[i], schema})
 		}
 	}
 	return c
@@ -143,15 +143,15 @@ func (c *Validator) check(n *node, v *document.Value, depth int) error {
 	return c.checkCombinations(n, v, depth+1)
 }
 
-func typeOf(v *document.Value) types {
+func typeOf(v *document.Value) typeSet {
 	if v.Kind == document.Number && typesOf(v.Text) == typeInteger {
 		return typeInteger
 	}
-	return [...]types{document.Null: typeNull, document.Boolean: typeBoolean, document.Number: typeNumber,
+	return [...]typeSet{document.Null: typeNull, document.Boolean: typeBoolean, document.Number: typeNumber,
 		document.Text: typeString, document.Array: typeArray, document.Object: typeObject}[v.Kind]
 }
 
-func (c *Validator) fits(n *node, v *document.Value, depth int) bool {
+func (c *Validator) isValid(n *node, v *document.Value, depth int) bool {
 	c.spend(2 * valueSteps) // a mismatch builds an error, which is work too
 	return c.check(n, v, depth) == nil
 }
@@ -164,7 +164,7 @@ func (c *Validator) checkCombinations(n *node, v *document.Value, depth int) err
 	}
 	count := func(list []*node, enough int) (fitting int) {
 		for i := 0; i < len(list) && fitting < enough && c.fatal == nil; i++ {
-			if c.fits(list[i], v, depth) {
+			if c.isValid(list[i], v, depth) {
 				fitting++
 			}
 		}
@@ -175,11 +175,11 @@ func (c *Validator) checkCombinations(n *node, v *document.Value, depth int) err
 		return violates("anyOf")
 	case n.one != nil && count(n.one, 2) != 1:
 		return violates("oneOf")
-	case n.not != nil && c.fits(n.not, v, depth):
+	case n.not != nil && c.isValid(n.not, v, depth):
 		return violates("not")
 	case n.more == nil || n.more.when == nil:
 		return nil
-	case c.fits(n.more.when, v, depth):
+	case c.isValid(n.more.when, v, depth):
 		return c.check(n.more.then, v, depth)
 	}
 	return c.check(n.more.otherwise, v, depth)
@@ -286,14 +286,14 @@ func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
 			schema = n.tuple[i]
 		}
 		if err := c.check(schema, item, depth); err != nil {
-			return document.In(strconv.Itoa(i), err)
+			return document.InField(strconv.Itoa(i), err)
 		}
 		if n.uniqueItems {
 			if seen[c.keyOf(item)] = true; len(seen) <= i {
 				return violates("uniqueItems")
 			}
 		}
-		if n.more != nil && n.more.contains != nil && c.fits(n.more.contains, item, depth) {
+		if n.more != nil && n.more.contains != nil && c.isValid(n.more.contains, item, depth) {
 			contained++
 		}
 	}
@@ -314,7 +314,7 @@ func (c *Validator) checkObject(n *node, v *document.Value, depth int) error {
 	}
 	for i, key := range v.Keys {
 		if err := c.checkProperty(n, key, &v.Items[i], depth); err != nil {
-			return document.In(key, err)
+			return document.InField(key, err)
 		}
 	}
 	for i := 0; n.more != nil && i < len(n.more.dependents); i++ {

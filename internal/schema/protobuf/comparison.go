@@ -15,7 +15,7 @@ func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	if s.file.GetPackage() != writer.file.GetPackage() {
 		c.Fail(nil, "PACKAGE_CHANGED: the package is %s, not %s", s.file.GetPackage(), writer.file.GetPackage())
 	}
-	c.messages(s.file.MessageType, writer.file.MessageType, nil)
+	c.compareMessages(s.file.MessageType, writer.file.MessageType, nil)
 	return c.Result()
 }
 
@@ -27,9 +27,9 @@ type comparison struct {
 	document.Comparison[message]
 }
 
-// messages compares the messages of a file, or the messages nested in a message. The reader may add messages, but must not
+// compareMessages compares the messages of a file, or the messages nested in a message. The reader may add messages, but must not
 // remove any.
-func (c *comparison) messages(reader, writer []*message, at *document.Place) {
+func (c *comparison) compareMessages(reader, writer []*message, at *document.Place) {
 	byName := map[string]*message{}
 	for _, m := range reader {
 		byName[m.GetName()] = m
@@ -40,8 +40,8 @@ func (c *comparison) messages(reader, writer []*message, at *document.Place) {
 			return
 		}
 		if same := byName[m.GetName()]; same != nil {
-			c.fields(same, m, here)
-			c.messages(same.NestedType, m.NestedType, here)
+			c.compareFields(same, m, here)
+			c.compareMessages(same.NestedType, m.NestedType, here)
 		} else if !m.GetOptions().GetMapEntry() { // a map's entry type is checked through the map field instead
 			c.Fail(here, "MESSAGE_REMOVED: there is no message %s", m.GetName())
 		}
@@ -64,7 +64,7 @@ func isRequired(f *field) bool {
 	return f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
 }
 
-func (c *comparison) fields(reader, writer *message, at *document.Place) {
+func (c *comparison) compareFields(reader, writer *message, at *document.Place) {
 	ours, theirs := byNumber(reader), byNumber(writer)
 	kept := map[int32]bool{} // oneofs of the writer with a field that the reader has too
 	for _, f := range writer.Field {
@@ -76,7 +76,7 @@ func (c *comparison) fields(reader, writer *message, at *document.Place) {
 		here := &document.Place{In: at, Field: f.GetName()}
 		switch same := ours[f.GetNumber()]; {
 		case same != nil:
-			c.field(same, f, reader, writer, here)
+			c.compareField(same, f, reader, writer, here)
 		case isRequired(f):
 			c.Fail(here, "REQUIRED_FIELD_REMOVED: the reader has no field %s", f.GetName())
 		case isChoice(f) && kept[*f.OneofIndex]:
@@ -88,13 +88,13 @@ func (c *comparison) fields(reader, writer *message, at *document.Place) {
 			c.Fail(&document.Place{In: at, Field: f.GetName()}, "REQUIRED_FIELD_ADDED: the writer has no field %s", f.GetName())
 		}
 	}
-	c.oneofs(reader, theirs, at)
+	c.compareOneofs(reader, theirs, at)
 }
 
-// oneofs checks the fields that are in a oneof in the reader's schema but not in the writer's. The writer may set several of
+// compareOneofs checks the fields that are in a oneof in the reader's schema but not in the writer's. The writer may set several of
 // them at once, and the reader would keep only one. So moving a field into a oneof is safe only if all other fields of that
 // oneof are new.
-func (c *comparison) oneofs(reader *message, theirs map[int32]*field, at *document.Place) {
+func (c *comparison) compareOneofs(reader *message, theirs map[int32]*field, at *document.Place) {
 	known := make([]int, len(reader.OneofDecl)) // fields of each oneof that the writer has too
 	for _, f := range reader.Field {
 		if isChoice(f) && theirs[f.GetNumber()] != nil {
@@ -125,8 +125,8 @@ func kindOf(f *field) string {
 	return strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
 }
 
-// field compares two fields with the same number.
-func (c *comparison) field(reader, writer *field, inReader, inWriter *message, at *document.Place) {
+// compareField compares two fields with the same number.
+func (c *comparison) compareField(reader, writer *field, inReader, inWriter *message, at *document.Place) {
 	is, was := encodings[reader.GetType()], encodings[writer.GetType()]
 	if is != was {
 		c.Fail(at, "FIELD_SCALAR_KIND_CHANGED: the reader expects %s, the writer has %s", kindOf(reader), kindOf(writer))
@@ -142,7 +142,7 @@ func (c *comparison) field(reader, writer *field, inReader, inWriter *message, a
 	entry, before := entryOf(reader, inReader), entryOf(writer, inWriter)
 	switch {
 	case entry != nil && before != nil: // the name of a map's entry comes from the name of the field
-		c.fields(entry, before, at)
+		c.compareFields(entry, before, at)
 	case reader.GetTypeName() != writer.GetTypeName():
 		c.Fail(at, "FIELD_NAMED_TYPE_CHANGED: the reader expects %s, the writer has %s", reader.GetTypeName(), writer.GetTypeName())
 	}

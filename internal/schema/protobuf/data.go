@@ -34,8 +34,8 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 		return nil, errNoMessage
 	}
 	types := linker.ResolverFromFile(s.linked)
-	w := walk{types: types, maxBytes: maxBytes}
-	if err := w.message(md, data, 0); err != nil {
+	w := costEstimator{types: types, maxBytes: maxBytes}
+	if err := w.measureMessage(md, data, 0); err != nil {
 		return nil, err
 	}
 	m := dynamicpb.NewMessage(md)
@@ -142,22 +142,22 @@ func isSmall(v *document.Value, depth, times int, steps *int) bool {
 	return *steps <= document.MaxDataValues && depth <= 2*maxDepth
 }
 
-// walk estimates the cost of decoding a message before the library decodes it. The size of the data is no guide: two bytes
+// costEstimator estimates the cost of decoding a message before the library decodes it. The size of the data is no guide: two bytes
 // can be a whole message, whose JSON has the names of all its fields.
-type walk struct {
+type costEstimator struct {
 	types           linker.Resolver
 	steps           int
 	bytes, maxBytes int // the size of the names and strings in the JSON so far, and its limit
 }
 
-func (w *walk) spend(steps, bytes int) error {
+func (w *costEstimator) spend(steps, bytes int) error {
 	if w.steps, w.bytes = w.steps+steps, w.bytes+bytes; w.steps > document.MaxDataValues || w.bytes > w.maxBytes {
 		return document.ErrDataTooLarge
 	}
 	return nil
 }
 
-func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int) error {
+func (w *costEstimator) measureMessage(md protoreflect.MessageDescriptor, data []byte, depth int) error {
 	if depth > maxDepth {
 		return document.ErrDataTooLarge
 	}
@@ -205,28 +205,28 @@ func (w *walk) message(md protoreflect.MessageDescriptor, data []byte, depth int
 			}
 			seen[number] = true
 		}
-		if err := w.field(fd, wire, value, depth); err != nil {
+		if err := w.measureField(fd, wire, value, depth); err != nil {
 			return err
 		}
 	}
 	if md.FullName() != "google.protobuf.Any" || typeURL == nil && packed == nil {
 		return nil
 	}
-	return w.content(typeURL, packed, depth)
+	return w.measureAny(typeURL, packed, depth)
 }
 
-// content measures what a google.protobuf.Any contains.
-func (w *walk) content(typeURL, packed []byte, depth int) error {
+// measureAny measures what a google.protobuf.Any contains.
+func (w *costEstimator) measureAny(typeURL, packed []byte, depth int) error {
 	w.steps += 20 // the lookup searches all files
 	inner, err := w.types.FindMessageByURL(string(typeURL))
 	if err != nil {
 		return fmt.Errorf("the schema does not have the type %.200q", typeURL)
 	}
-	return w.message(inner.Descriptor(), packed, depth+1)
+	return w.measureMessage(inner.Descriptor(), packed, depth+1)
 }
 
 // fieldOf returns a field or an extension, nil if the schema has none with that number.
-func (w *walk) fieldOf(md protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
+func (w *costEstimator) fieldOf(md protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
 	if fd := md.Fields().ByNumber(number); fd != nil || md.ExtensionRanges().Len() == 0 {
 		return fd
 	}
@@ -239,7 +239,7 @@ func (w *walk) fieldOf(md protoreflect.MessageDescriptor, number protowire.Numbe
 	return extension.TypeDescriptor()
 }
 
-func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value []byte, depth int) error {
+func (w *costEstimator) measureField(fd protoreflect.FieldDescriptor, wire protowire.Type, value []byte, depth int) error {
 	if fd == nil {
 		return w.spend(1, 0)
 	}
@@ -248,7 +248,7 @@ func (w *walk) field(fd protoreflect.FieldDescriptor, wire protowire.Type, value
 	}
 	switch {
 	case fd.Message() != nil && (wire == protowire.BytesType || wire == protowire.StartGroupType):
-		return w.message(fd.Message(), value, depth+1)
+		return w.measureMessage(fd.Message(), value, depth+1)
 	case fd.Kind() == protoreflect.StringKind || fd.Kind() == protoreflect.BytesKind:
 		return w.spend(1, len(value))
 	}

@@ -30,7 +30,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return // refusing is a fine answer
 		}
-		if _, err := Form(text); err != nil {
+		if _, err := CanonicalForm(text); err != nil {
 			t.Fatalf("%q has no form: %v", text, err)
 		}
 		serialized, err := s.Serialized()

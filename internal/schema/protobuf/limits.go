@@ -20,12 +20,12 @@ const (
 	maxFullNames = 4 << 20
 )
 
-// budget counts the tokens of the files of one schema.
-type budget struct{ tokens int }
+// tokenBudget counts the tokens of the files of one schema.
+type tokenBudget struct{ tokens int }
 
 var errTooLong = fmt.Errorf("with its imports the schema has more than %d tokens", maxTokens)
 
-func (b *budget) spend(tokens int) error {
+func (b *tokenBudget) spend(tokens int) error {
 	if b.tokens += tokens; b.tokens > maxTokens {
 		return errTooLong
 	}
@@ -38,7 +38,7 @@ func isWord(c byte) bool {
 
 // checkText limits the nesting depth and the number of tokens of a .proto file. Options and maps are weighted more than
 // plain tokens, and comments less.
-func (b *budget) checkText(text string) error {
+func (b *tokenBudget) checkText(text string) error {
 	depth, tokens, comments := 0, 0, 0
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; c {
@@ -93,10 +93,10 @@ var errTooMany = fmt.Errorf("more than %d fields and enum values", maxStatements
 
 var errLongNames = errors.New("the fully qualified names in the schema are too long")
 
-// names tracks the number and total length of the fully qualified names in a file.
-type names struct{ count, size int }
+// nameBudget tracks the number and total length of the fully qualified names in a file.
+type nameBudget struct{ count, size int }
 
-func (n *names) add(count, length int) error {
+func (n *nameBudget) add(count, length int) error {
 	n.count, n.size = n.count+count, n.size+count*length
 	switch {
 	case n.count > maxStatements:
@@ -108,7 +108,7 @@ func (n *names) add(count, length int) error {
 }
 
 func checkNames(file *descriptorpb.FileDescriptorProto) error {
-	var n names
+	var n nameBudget
 	err := n.add(len(file.Extension)+len(file.Service)+len(file.Dependency)+1, len(file.GetPackage()))
 	for _, s := range file.Service {
 		if err == nil {
@@ -121,7 +121,7 @@ func checkNames(file *descriptorpb.FileDescriptorProto) error {
 	return n.addTypes(file.MessageType, file.EnumType, len(file.GetPackage()))
 }
 
-func (n *names) addTypes(messages []*descriptorpb.DescriptorProto, enums []*descriptorpb.EnumDescriptorProto, around int) error {
+func (n *nameBudget) addTypes(messages []*descriptorpb.DescriptorProto, enums []*descriptorpb.EnumDescriptorProto, around int) error {
 	for _, e := range enums {
 		if err := n.add(1+len(e.Value)+len(e.ReservedRange)+len(e.ReservedName), around+len(e.GetName())); err != nil {
 			return err

@@ -14,12 +14,12 @@ import (
 // unchanged if it uses features that the printer does not support: custom options, groups or editions. AsText does not
 // validate the result; Parse does.
 func AsText(schema string) string {
-	file, _, err := new(budget).decode(fileName, schema)
+	file, _, err := new(tokenBudget).decode(fileName, schema)
 	if err != nil || file == nil || checkNames(file) != nil {
 		return schema
 	}
 	var p printer
-	if p.file(file); p.failed {
+	if p.printFile(file); p.failed {
 		return schema
 	}
 	return p.String()
@@ -33,18 +33,18 @@ type printer struct {
 	failed   bool
 }
 
-func (p *printer) line(format string, args ...any) {
+func (p *printer) printLine(format string, args ...any) {
 	p.WriteString(strings.Repeat("  ", p.depth))
 	fmt.Fprintf(p, format+"\n", args...)
 }
 
-func (p *printer) block(head string, options proto.Message, body func()) {
-	p.line("%s {", head)
+func (p *printer) printBlock(head string, options proto.Message, body func()) {
+	p.printLine("%s {", head)
 	p.depth++
 	p.optionLines(options)
 	body()
 	p.depth--
-	p.line("}")
+	p.printLine("}")
 }
 
 func quoted(text string) string {
@@ -85,7 +85,7 @@ func (p *printer) options(options proto.Message) (list []string) {
 
 func (p *printer) optionLines(options proto.Message) {
 	for _, option := range p.options(options) {
-		p.line("option %s;", option)
+		p.printLine("option %s;", option)
 	}
 }
 
@@ -96,58 +96,58 @@ func bracketed(options []string) string {
 	return " [" + strings.Join(options, ", ") + "]"
 }
 
-func (p *printer) file(f *descriptorpb.FileDescriptorProto) {
+func (p *printer) printFile(f *descriptorpb.FileDescriptorProto) {
 	p.isProto3 = f.GetSyntax() == "proto3"
 	if p.failed = !p.isProto3 && f.GetSyntax() != "" && f.GetSyntax() != "proto2" || len(f.WeakDependency) > 0 || len(f.PublicDependency) > 100; p.failed {
 		return
 	}
 	if p.isProto3 {
-		p.line(`syntax = "proto3";`)
+		p.printLine(`syntax = "proto3";`)
 	} else {
-		p.line(`syntax = "proto2";`)
+		p.printLine(`syntax = "proto2";`)
 	}
 	if f.GetPackage() != "" {
-		p.line("package %s;", f.GetPackage())
+		p.printLine("package %s;", f.GetPackage())
 	}
 	for i, path := range f.Dependency {
 		if slices.Contains(f.PublicDependency, int32(i)) {
-			p.line("import public %s;", quoted(path))
+			p.printLine("import public %s;", quoted(path))
 		} else {
-			p.line("import %s;", quoted(path))
+			p.printLine("import %s;", quoted(path))
 		}
 	}
 	p.optionLines(f.Options)
 	for _, m := range f.MessageType {
-		p.message(m)
+		p.printMessage(m)
 	}
-	p.enums(f.EnumType)
-	p.extensions(f.Extension)
+	p.printEnums(f.EnumType)
+	p.printExtensions(f.Extension)
 	for _, s := range f.Service {
-		p.block("service "+s.GetName(), s.Options, func() {
+		p.printBlock("service "+s.GetName(), s.Options, func() {
 			stream := map[bool]string{true: "stream "}
 			for _, m := range s.Method {
-				p.block(fmt.Sprintf("rpc %s(%s%s) returns (%s%s)", m.GetName(), stream[m.GetClientStreaming()], m.GetInputType(),
+				p.printBlock(fmt.Sprintf("rpc %s(%s%s) returns (%s%s)", m.GetName(), stream[m.GetClientStreaming()], m.GetInputType(),
 					stream[m.GetServerStreaming()], m.GetOutputType()), m.Options, func() {})
 			}
 		})
 	}
 }
 
-// message writes a message. Nested messages must keep their order, because serialized data refers to them by index. A map
+// printMessage writes a message. Nested messages must keep their order, because serialized data refers to them by index. A map
 // field implicitly defines a nested message too.
-func (p *printer) message(m *message) {
+func (p *printer) printMessage(m *message) {
 	entries := map[string]int{}
 	for i, inner := range m.NestedType {
 		if inner.GetOptions().GetMapEntry() && len(inner.Field) == 2 {
 			entries[inner.GetName()] = i
 		}
 	}
-	p.block("message "+m.GetName(), m.Options, func() {
+	p.printBlock("message "+m.GetName(), m.Options, func() {
 		next := 0 // index of the first nested message that has not been written yet
 		nestedBefore := func(end int) {
 			for ; next < end; next++ {
 				p.failed = p.failed || m.NestedType[next].GetOptions().GetMapEntry()
-				p.message(m.NestedType[next])
+				p.printMessage(m.NestedType[next])
 			}
 		}
 		for rest := m.Field; len(rest) > 0; {
@@ -155,38 +155,38 @@ func (p *printer) message(m *message) {
 			outer, local := typeName[:max(0, strings.LastIndexByte(typeName, '.'))], typeName[strings.LastIndexByte(typeName, '.')+1:]
 			if i, isMap := entries[local]; isMap && i >= next && strings.HasSuffix(outer, "."+m.GetName()) {
 				nestedBefore(i)
-				p.field(f, fmt.Sprintf("map<%s, %s>", p.typeOf(m.NestedType[i].Field[0]), p.typeOf(m.NestedType[i].Field[1])))
+				p.printField(f, fmt.Sprintf("map<%s, %s>", p.typeOf(m.NestedType[i].Field[0]), p.typeOf(m.NestedType[i].Field[1])))
 				next, rest = i+1, rest[1:]
 			} else if isChoice(f) {
-				rest = p.oneof(m, rest)
+				rest = p.printOneof(m, rest)
 			} else {
-				p.field(f, p.labelOf(f)+p.typeOf(f))
+				p.printField(f, p.labelOf(f)+p.typeOf(f))
 				rest = rest[1:]
 			}
 		}
 		nestedBefore(len(m.NestedType))
-		p.enums(m.EnumType)
-		p.extensions(m.Extension)
+		p.printEnums(m.EnumType)
+		p.printExtensions(m.Extension)
 		for _, r := range m.ExtensionRange {
-			p.line("extensions %d to %d%s;", r.GetStart(), r.GetEnd()-1, bracketed(p.options(r.Options)))
+			p.printLine("extensions %d to %d%s;", r.GetStart(), r.GetEnd()-1, bracketed(p.options(r.Options)))
 		}
 		for _, r := range m.ReservedRange {
-			p.line("reserved %d to %d;", r.GetStart(), r.GetEnd()-1)
+			p.printLine("reserved %d to %d;", r.GetStart(), r.GetEnd()-1)
 		}
 		p.reservedNames(m.ReservedName)
 	})
 }
 
-// oneof writes the oneof that fields[0] belongs to, and returns the remaining fields.
-func (p *printer) oneof(m *message, fields []*field) []*field {
+// printOneof writes the oneof that fields[0] belongs to, and returns the remaining fields.
+func (p *printer) printOneof(m *message, fields []*field) []*field {
 	i := fields[0].GetOneofIndex()
 	if i < 0 || int(i) >= len(m.OneofDecl) {
 		p.failed = true
 		return nil
 	}
-	p.block("oneof "+m.OneofDecl[i].GetName(), m.OneofDecl[i].Options, func() {
+	p.printBlock("oneof "+m.OneofDecl[i].GetName(), m.OneofDecl[i].Options, func() {
 		for ; len(fields) > 0 && isChoice(fields[0]) && fields[0].GetOneofIndex() == i; fields = fields[1:] {
-			p.field(fields[0], p.typeOf(fields[0]))
+			p.printField(fields[0], p.typeOf(fields[0]))
 		}
 	})
 	// If the fields of a oneof are not adjacent, its name is repeated for each run of them, so the output needs a limit.
@@ -212,7 +212,7 @@ func (p *printer) typeOf(f *field) string {
 	return strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
 }
 
-func (p *printer) field(f *field, kind string) {
+func (p *printer) printField(f *field, kind string) {
 	options := p.options(f.Options)
 	if f.JsonName != nil && f.GetJsonName() != jsonName(f.GetName()) {
 		options = append(options, "json_name = "+quoted(f.GetJsonName()))
@@ -227,23 +227,23 @@ func (p *printer) field(f *field, kind string) {
 		}
 		options = append(options, "default = "+value)
 	}
-	p.line("%s %s = %d%s;", kind, f.GetName(), f.GetNumber(), bracketed(options))
+	p.printLine("%s %s = %d%s;", kind, f.GetName(), f.GetNumber(), bracketed(options))
 }
 
-func (p *printer) extensions(fields []*field) {
+func (p *printer) printExtensions(fields []*field) {
 	for _, f := range fields {
-		p.block("extend "+f.GetExtendee(), nil, func() { p.field(f, p.labelOf(f)+p.typeOf(f)) })
+		p.printBlock("extend "+f.GetExtendee(), nil, func() { p.printField(f, p.labelOf(f)+p.typeOf(f)) })
 	}
 }
 
-func (p *printer) enums(enums []*descriptorpb.EnumDescriptorProto) {
+func (p *printer) printEnums(enums []*descriptorpb.EnumDescriptorProto) {
 	for _, e := range enums {
-		p.block("enum "+e.GetName(), e.Options, func() {
+		p.printBlock("enum "+e.GetName(), e.Options, func() {
 			for _, v := range e.Value {
-				p.line("%s = %d%s;", v.GetName(), v.GetNumber(), bracketed(p.options(v.Options)))
+				p.printLine("%s = %d%s;", v.GetName(), v.GetNumber(), bracketed(p.options(v.Options)))
 			}
 			for _, r := range e.ReservedRange {
-				p.line("reserved %d to %d;", r.GetStart(), r.GetEnd())
+				p.printLine("reserved %d to %d;", r.GetStart(), r.GetEnd())
 			}
 			p.reservedNames(e.ReservedName)
 		})
@@ -252,6 +252,6 @@ func (p *printer) enums(enums []*descriptorpb.EnumDescriptorProto) {
 
 func (p *printer) reservedNames(names []string) {
 	for _, name := range names {
-		p.line("reserved %s;", quoted(name))
+		p.printLine("reserved %s;", quoted(name))
 	}
 }

@@ -86,11 +86,11 @@ func TestSerializedFormIsTheSameSchema(t *testing.T) {
 	} else if text, err := mustParse(t, shorter, price).Serialized(); err != nil || text != serialized {
 		t.Errorf("%v: without JSON names %s became %s", err, serialized, text)
 	}
-	form, err := Form(order)
-	if form != mustParse(t, order, price).Form() {
+	form, err := CanonicalForm(order)
+	if form != mustParse(t, order, price).CanonicalForm() {
 		t.Error("a schema has another form than its text")
 	}
-	if other, err2 := Form(strings.ReplaceAll(order, "// a comment", "/* another */ ")); err != nil || err2 != nil || form == "" || form != other {
+	if other, err2 := CanonicalForm(strings.ReplaceAll(order, "// a comment", "/* another */ ")); err != nil || err2 != nil || form == "" || form != other {
 		t.Errorf("%q, %v and %q, %v", form, err, other, err2)
 	}
 }
@@ -128,16 +128,16 @@ func TestWorkIsBounded(t *testing.T) {
 		}
 	}
 	half := `syntax = "proto3"; message M {` + fields(maxTokens/9) + `}`
-	if mustParse(t, half).Form() == "" {
+	if mustParse(t, half).CanonicalForm() == "" {
 		t.Error("a schema has no form")
 	}
 	if _, err := Parse(half, document.Import{Name: "other.proto", Text: half}); !errors.Is(err, errTooLong) {
 		t.Errorf("imports do not count: %v", err)
 	}
-	if b := new(budget); b.checkText(`/*/ a b c */ d`) != nil || b.tokens != 1 {
+	if b := new(tokenBudget); b.checkText(`/*/ a b c */ d`) != nil || b.tokens != 1 {
 		t.Errorf("%d tokens after a comment that begins with a slash", b.tokens)
 	}
-	if err := new(budget).checkText(`message M { string a = 1 [(b) = "{{{", (c) = '\'{{' ]; } /* {{{ */ // {{{`); err != nil {
+	if err := new(tokenBudget).checkText(`message M { string a = 1 [(b) = "{{{", (c) = '\'{{' ]; } /* {{{ */ // {{{`); err != nil {
 		t.Error(err)
 	}
 }

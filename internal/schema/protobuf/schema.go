@@ -37,7 +37,7 @@ const compileTime = 5 * time.Second
 // (google/protobuf/…) can always be imported.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
 	files := map[string]protocompile.SearchResult{}
-	var b budget
+	var b tokenBudget
 	for _, i := range append(imports, document.Import{Name: fileName, Text: text}) {
 		found, err := b.read(i.Name, i.Text)
 		if err != nil {
@@ -69,7 +69,7 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 }
 
 // read parses one file, without resolving its imports.
-func (b *budget) read(name, text string) (found protocompile.SearchResult, err error) {
+func (b *tokenBudget) read(name, text string) (found protocompile.SearchResult, err error) {
 	file, serialized, err := b.decode(name, text)
 	if err != nil {
 		return found, err
@@ -99,7 +99,7 @@ func (b *budget) read(name, text string) (found protocompile.SearchResult, err e
 
 // decode decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
 // character that is not valid in base64.
-func (b *budget) decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
+func (b *tokenBudget) decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
 	if len(text) > document.MaxTextBytes {
 		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
 	}
@@ -156,18 +156,18 @@ func (s *Schema) Serialized() (string, error) {
 	return base64.StdEncoding.EncodeToString(data), err
 }
 
-// Form returns a canonical form of a schema. Schemas that differ only in white space and comments have the same form. It
+// CanonicalForm returns a canonical form of a schema. Schemas that differ only in white space and comments have the same form. It
 // does not need the imports.
-func Form(text string) (string, error) {
-	found, err := new(budget).read(fileName, text)
+func CanonicalForm(text string) (string, error) {
+	found, err := new(tokenBudget).read(fileName, text)
 	if err != nil {
 		return "", err
 	}
 	return formOf(found)
 }
 
-// Form returns what the function Form returns for the schema's text.
-func (s *Schema) Form() string { return s.form }
+// CanonicalForm returns what the function Form returns for the schema's text.
+func (s *Schema) CanonicalForm() string { return s.form }
 
 func formOf(found protocompile.SearchResult) (string, error) {
 	file := found.Proto

@@ -27,18 +27,18 @@ var ErrNoSchema = errors.New("the data does not begin with the id of a schema")
 // server it should live for only one request.
 type Schemas struct {
 	registry *sr.Client
-	known    map[int]known
+	known    map[int]cacheEntry
 	size     int
 }
 
-type known struct {
+type cacheEntry struct {
 	codec *Codec
 	err   error
 }
 
 // NewSchemas returns a Schemas that reads through the given registry client, and so has that client's rights.
 func NewSchemas(registry *sr.Client) *Schemas {
-	return &Schemas{registry: registry, known: map[int]known{}}
+	return &Schemas{registry: registry, known: map[int]cacheEntry{}}
 }
 
 // Decode returns a key or a value as JSON, and the codec of its schema; see [Codec.Decode] and [Schemas.Codec]. It returns
@@ -66,16 +66,16 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 		return k.codec, k.err
 	}
 	schema, err := s.registry.SchemaByID(ctx, id)
-	l := loading{registry: s.registry, seen: map[string]bool{}}
+	l := importLoader{registry: s.registry, seen: map[string]bool{}}
 	if err == nil {
 		err = l.add(ctx, schema.References)
 	}
-	var k known
+	var k cacheEntry
 	if k.err = err; err == nil {
 		k.codec, k.err = newCodec(id, schema, l.imports)
 	}
 	if k.err != nil {
-		k = known{err: fmt.Errorf("schema %d: %w", id, k.err)}
+		k = cacheEntry{err: fmt.Errorf("schema %d: %w", id, k.err)}
 	}
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); err != nil && (!ok || refusal.StatusCode >= http.StatusInternalServerError) {
 		return nil, k.err // the next attempt may succeed
@@ -106,16 +106,16 @@ func InContextOf(ctx context.Context, subject string) context.Context {
 	return sr.InContext(ctx, "."+label)
 }
 
-// loading collects the schemas that a schema refers to, directly or indirectly. Each import comes after its own
+// importLoader collects the schemas that a schema refers to, directly or indirectly. Each import comes after its own
 // dependencies.
-type loading struct {
+type importLoader struct {
 	registry *sr.Client
 	seen     map[string]bool
 	imports  []document.Import
 	size     int
 }
 
-func (l *loading) add(ctx context.Context, references []sr.SchemaReference) error {
+func (l *importLoader) add(ctx context.Context, references []sr.SchemaReference) error {
 	for _, r := range references {
 		if l.seen[r.Name] {
 			continue

@@ -51,7 +51,7 @@ type voter struct {
 	Lead bool
 }
 
-func (v *visit) brokers() error {
+func (v *pageRequest) brokersPage() error {
 	info, err := v.describe()
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (v *visit) brokers() error {
 		return err
 	}
 	p := &brokersPage{Cluster: info}
-	answers := v.recorded(info, stats.Question{Broker: true, Size: true})
+	answers := v.queryStats(info, stats.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
 		row := brokerRow{brokerInfo: b, Bytes: -1}
 		if load := own.Census.Brokers[b.ID]; load != nil {
@@ -79,7 +79,7 @@ func (v *visit) brokers() error {
 	p.More = max(0, len(p.Certificates)-certificatesOnPage)
 	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
 	p.Quorum = v.quorum()
-	return v.show("brokers", "Brokers", "brokers", p)
+	return v.showPage("brokers", "Brokers", "brokers", p)
 }
 
 // certificate is a certificate that a broker's listener presents or trusts.
@@ -105,7 +105,7 @@ func (c certificate) When() string {
 }
 
 // certificates returns the certificates of all brokers, sorted by expiry, earliest first.
-func (all answers) certificates(now time.Time) (found []certificate) {
+func (all brokerStats) certificates(now time.Time) (found []certificate) {
 	for id, a := range all {
 		for _, l := range a.Listeners {
 			for _, c := range l.Certificates {
@@ -122,10 +122,10 @@ func (all answers) certificates(now time.Time) (found []certificate) {
 // certificateTroubles returns a warning for the overview page if a certificate that a listener presents expires soon. It
 // reports only the first such certificate. Certificates in trust stores appear only on the brokers page, because trust
 // stores often hold authorities that no client uses any more.
-func certificateTroubles(all []certificate) []trouble {
+func certificateTroubles(all []certificate) []clusterProblem {
 	for _, c := range all {
 		if c.Soon() && c.Role != "trusted" {
-			return []trouble{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
+			return []clusterProblem{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
 				"Replace the certificate file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
 		}
 	}
@@ -133,13 +133,13 @@ func certificateTroubles(all []certificate) []trouble {
 }
 
 // quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.
-func (v *visit) quorum() *quorum {
-	req := latest(kmsg.NewPtrDescribeQuorumRequest())
+func (v *pageRequest) quorum() *quorum {
+	req := withLatestVersion(kmsg.NewPtrDescribeQuorumRequest())
 	topic := kmsg.NewDescribeQuorumRequestTopic()
 	topic.Topic = "__cluster_metadata"
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
-	resp, err := ask[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
+	resp, err := sendRequest[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
 	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		return nil
 	}

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// change is a form that changes one thing and shows the equivalent command line. The form's URL identifies the object to
+// changeForm is a form that changes one thing and shows the equivalent command line. The form's URL identifies the object to
 // change.
-type change struct {
+type changeForm struct {
 	Title, Section string
 	Back, BackText string // URL and link text of the page that the form belongs to
 	Action         string // the URL of the form itself
 	Text           string // what will happen
-	Fields         []field
+	Fields         []formField
 	Command        string
 	Button         string
 	Destroys       bool // the change cannot be undone
@@ -28,8 +28,8 @@ type change struct {
 	done string // the page to redirect to on success; empty means Back
 }
 
-// field is an input field of a change form.
-type field struct {
+// formField is an input field of a change form.
+type formField struct {
 	Name, Label, Value, Help string
 	Kind                     string // "text", "lines" or "password"; empty for a choice among Options
 	Options                  []string
@@ -38,7 +38,7 @@ type field struct {
 
 // serveChange serves a change form. A GET shows the form. A POST either returns the equivalent command line or makes the
 // change.
-func (v *visit) serveChange(c *change) error {
+func (v *pageRequest) serveChange(c *changeForm) error {
 	if v.r.Method == http.MethodPost {
 		if v.asksForCommand(c.Command) {
 			return nil
@@ -52,7 +52,7 @@ func (v *visit) serveChange(c *change) error {
 		}
 		c.Failure = v.problemOf(err)
 	}
-	return v.show("change", c.Title, c.Section, c)
+	return v.showPage("change", c.Title, c.Section, c)
 }
 
 // commandFor returns the command line for a command with one argument; see commandWith.
@@ -70,8 +70,8 @@ func commandWith(command string, arguments []string, options ...string) string {
 	return commandLine(slices.Concat(strings.Fields(command), arguments, options)...)
 }
 
-// entries returns the non-empty lines of a form field, with surrounding spaces removed.
-func entries(text string) (all []string) {
+// formLines returns the non-empty lines of a form field, with surrounding spaces removed.
+func formLines(text string) (all []string) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {
 			all = append(all, line)

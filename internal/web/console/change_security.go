@@ -20,7 +20,7 @@ func deleteLink(b *acl.Binding) string {
 		"type", b.ResourceType.Name(), "name", b.ResourceName, "pattern", b.PatternType.String())
 }
 
-func (v *visit) deleteACL() error {
+func (v *pageRequest) deleteACL() error {
 	q := v.r.URL.Query()
 	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")), Permission: acl.ParsePermission(q.Get("permission")),
 		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
@@ -32,19 +32,19 @@ func (v *visit) deleteACL() error {
 	if b.Permission == acl.Allow {
 		verb = "may"
 	}
-	return v.serveChange(&change{Title: "Delete the ACL", Button: "Delete the ACL", Section: "security", Back: "/security", BackText: "Security",
+	return v.serveChange(&changeForm{Title: "Delete the ACL", Button: "Delete the ACL", Section: "security", Back: "/security", BackText: "Security",
 		Action: deleteLink(&b), Destroys: true, Command: b.DeleteCommand(),
 		Text: fmt.Sprintf("It says: %s %s %s on %s, from host %s.", b.Principal, verb, b.Operation.Name(), (&aclRow{b}).Resource(), b.Host),
 		run: func() error {
-			req := latest(kmsg.NewPtrDeleteACLsRequest())
+			req := withLatestVersion(kmsg.NewPtrDeleteACLsRequest())
 			req.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: &b.ResourceName,
 				ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: &b.Principal, Host: &b.Host,
 				Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)}}
-			resp, err := ask[*kmsg.DeleteACLsResponse](v.cluster, anyBroker, req)
+			resp, err := sendRequest[*kmsg.DeleteACLsResponse](v.cluster, anyBroker, req)
 			if err != nil {
 				return err
 			}
-			return only(resp.Results, func(r kmsg.DeleteACLsResponseResult) error {
+			return singleResultError(resp.Results, func(r kmsg.DeleteACLsResponseResult) error {
 				if r.ErrorCode == 0 && len(r.MatchingACLs) == 0 {
 					return inputError("there is no such ACL")
 				}
@@ -53,7 +53,7 @@ func (v *visit) deleteACL() error {
 						r.ErrorCode, r.ErrorMessage = m.ErrorCode, m.ErrorMessage
 					}
 				}
-				return denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
+				return responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
 			})
 		}})
 }
@@ -64,16 +64,16 @@ var scramMechanisms = []string{1: auth.MechanismScramSHA256, 2: auth.MechanismSc
 // scramIterations is the SCRAM iteration count for new passwords. The command "barnabas user create" uses the same number.
 const scramIterations = 8192
 
-func userChange(title, action string) *change {
-	return &change{Title: title, Button: title, Section: "security", Back: "/security", BackText: "Security", Action: action}
+func userChange(title, action string) *changeForm {
+	return &changeForm{Title: title, Button: title, Section: "security", Back: "/security", BackText: "Security", Action: action}
 }
 
 // passwordField never has a value, because a password must not appear on any page or in any command line.
-var passwordField = field{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The equivalent command prompts for the password."}
+var passwordField = formField{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The equivalent command prompts for the password."}
 
-func (v *visit) newUser() error {
+func (v *pageRequest) newUser() error {
 	c, name, mechanism := userChange("Create a user", "/security/new-user"), v.value("name"), cmp.Or(v.value("mechanism"), auth.MechanismScramSHA512)
-	c.Fields = []field{{Name: "name", Label: "Name", Value: name, Kind: "text", Required: true}, passwordField,
+	c.Fields = []formField{{Name: "name", Label: "Name", Value: name, Kind: "text", Required: true}, passwordField,
 		{Name: "mechanism", Label: "Mechanism", Value: mechanism, Options: scramMechanisms[1:], Help: "It must be in sasl.enabled.mechanisms of a listener."}}
 	c.Command = commandFor("user create", cmp.Or(name, "USER"), "-m", mechanism)
 	c.run = func() error {
@@ -88,11 +88,11 @@ func (v *visit) newUser() error {
 	return v.serveChange(c)
 }
 
-func (v *visit) changePassword() error {
+func (v *pageRequest) changePassword() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChange("Change the password", "/security/password?"+queryOf("name", name))
 	c.Text = fmt.Sprintf("Existing connections of %s stay open; new connections need the new password. The user's console sessions end.", name)
-	c.Fields, c.Command = []field{passwordField}, commandFor("user password", name)
+	c.Fields, c.Command = []formField{passwordField}, commandFor("user password", name)
 	c.run = func() error {
 		have, err := v.existingUser(name)
 		if err != nil {
@@ -103,7 +103,7 @@ func (v *visit) changePassword() error {
 	return v.serveChange(c)
 }
 
-func (v *visit) deleteUser() error {
+func (v *pageRequest) deleteUser() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChange("Delete the user", "/security/delete-user?"+queryOf("name", name))
 	c.Text, c.Destroys = fmt.Sprintf("The passwords of %s are deleted. Its ACLs and quotas stay.", name), true
@@ -121,7 +121,7 @@ func (v *visit) deleteUser() error {
 }
 
 // mechanismsOf returns the mechanisms for which a user has a password.
-func (v *visit) mechanismsOf(name string) ([]string, error) {
+func (v *pageRequest) mechanismsOf(name string) ([]string, error) {
 	all, err := v.users()
 	if i := slices.IndexFunc(all, func(u userRow) bool { return u.Name == name }); i >= 0 {
 		return all[i].Mechanisms, nil
@@ -130,7 +130,7 @@ func (v *visit) mechanismsOf(name string) ([]string, error) {
 }
 
 // existingUser is like mechanismsOf, but returns an error if the user has no password.
-func (v *visit) existingUser(name string) ([]string, error) {
+func (v *pageRequest) existingUser(name string) ([]string, error) {
 	have, err := v.mechanismsOf(name)
 	if err == nil && len(have) == 0 {
 		err = inputError(fmt.Sprintf("there is no user %s", name))
@@ -140,7 +140,7 @@ func (v *visit) existingUser(name string) ([]string, error) {
 
 // setPassword stores the password entered in the form for each of the mechanisms. It sends one request per mechanism,
 // because a request may change only one credential of a user.
-func (v *visit) setPassword(name string, mechanisms []string) error {
+func (v *pageRequest) setPassword(name string, mechanisms []string) error {
 	password := v.r.PostFormValue("password")
 	if password == "" {
 		return inputError("the password is empty")
@@ -167,12 +167,12 @@ func (v *visit) setPassword(name string, mechanisms []string) error {
 	return nil
 }
 
-func (v *visit) alterUser(req *kmsg.AlterUserSCRAMCredentialsRequest) error {
-	resp, err := ask[*kmsg.AlterUserSCRAMCredentialsResponse](v.cluster, anyBroker, req)
+func (v *pageRequest) alterUser(req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	resp, err := sendRequest[*kmsg.AlterUserSCRAMCredentialsResponse](v.cluster, anyBroker, req)
 	if err != nil {
 		return err
 	}
-	return only(resp.Results, func(r kmsg.AlterUserSCRAMCredentialsResponseResult) error {
-		return denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
+	return singleResultError(resp.Results, func(r kmsg.AlterUserSCRAMCredentialsResponseResult) error {
+		return responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster())
 	})
 }

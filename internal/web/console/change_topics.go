@@ -15,49 +15,49 @@ import (
 const changeTimeoutMs = int32(pageTimeout / 2 / 1e6)
 
 // topicChange returns a form for the topic named in the URL. The user must be allowed to describe the topic.
-func (v *visit) topicChange(title, path string) (*change, *topicParts, error) {
+func (v *pageRequest) topicChange(title, path string) (*changeForm, *topicParts, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return nil, nil, err
 	}
 	back := "/topics/" + t.name
-	return &change{Title: title, Button: title, Section: "topics", Back: back, BackText: t.name, Action: back + path}, t, nil
+	return &changeForm{Title: title, Button: title, Section: "topics", Back: back, BackText: t.name, Action: back + path}, t, nil
 }
 
-func (v *visit) addPartitions() error {
+func (v *pageRequest) addPartitions() error {
 	c, t, err := v.topicChange("Add partitions", "/partitions")
 	if err != nil {
 		return err
 	}
 	count := v.value("partitions")
 	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
-	c.Fields = []field{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
+	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
 	c.Command = commandFor("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {
 		n, err := strconv.ParseInt(count, 10, 32)
 		if err != nil {
 			return inputError(fmt.Sprintf("%q is not a valid number of partitions", count))
 		}
-		req := latest(kmsg.NewPtrCreatePartitionsRequest())
+		req := withLatestVersion(kmsg.NewPtrCreatePartitionsRequest())
 		req.Topics, req.TimeoutMillis = []kmsg.CreatePartitionsRequestTopic{{Topic: t.name, Count: int32(n)}}, changeTimeoutMs
-		resp, err := ask[*kmsg.CreatePartitionsResponse](v.cluster, anyBroker, req)
+		resp, err := sendRequest[*kmsg.CreatePartitionsResponse](v.cluster, anyBroker, req)
 		if err != nil {
 			return err
 		}
-		return only(resp.Topics, func(r kmsg.CreatePartitionsResponseTopic) error {
-			return denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Topic(t.name))
+		return singleResultError(resp.Topics, func(r kmsg.CreatePartitionsResponseTopic) error {
+			return responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Topic(t.name))
 		})
 	}
 	return v.serveChange(c)
 }
 
-func (v *visit) deleteTopic() error {
+func (v *pageRequest) deleteTopic() error {
 	c, t, err := v.topicChange("Delete the topic", "/delete")
 	if err != nil {
 		return err
 	}
 	c.Text, c.Destroys, c.done = fmt.Sprintf("All records of %s are deleted. This cannot be undone.", t.name), true, "/topics"
-	c.Fields = []field{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
+	c.Fields = []formField{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
 	c.Command = commandFor("topic delete", t.name)
 	c.run = func() error {
 		if v.value("confirm") != t.name {
@@ -65,45 +65,45 @@ func (v *visit) deleteTopic() error {
 		}
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.Version, req.TopicNames, req.TimeoutMillis = 5, []string{t.name}, changeTimeoutMs
-		resp, err := ask[*kmsg.DeleteTopicsResponse](v.cluster, anyBroker, req)
+		resp, err := sendRequest[*kmsg.DeleteTopicsResponse](v.cluster, anyBroker, req)
 		if err != nil {
 			return err
 		}
-		return only(resp.Topics, func(r kmsg.DeleteTopicsResponseTopic) error {
-			return denied(r.ErrorCode, r.ErrorMessage, acl.Delete, acl.Topic(t.name))
+		return singleResultError(resp.Topics, func(r kmsg.DeleteTopicsResponseTopic) error {
+			return responseError(r.ErrorCode, r.ErrorMessage, acl.Delete, acl.Topic(t.name))
 		})
 	}
 	return v.serveChange(c)
 }
 
-func (v *visit) deleteGroup() error {
+func (v *pageRequest) deleteGroup() error {
 	id := v.r.URL.Query().Get("id")
 	p, err := v.groupPage(id)
 	if err != nil {
 		return err
 	}
 	query := "?" + queryOf("id", id)
-	return v.serveChange(&change{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
+	return v.serveChange(&changeForm{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
 		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: commandFor("group delete", id),
 		Text: fmt.Sprintf("The committed offsets of %s are deleted. Its consumers then begin where their auto.offset.reset says. This cannot be undone.", id),
 		run: func() error {
-			req := latest(kmsg.NewPtrDeleteGroupsRequest())
+			req := withLatestVersion(kmsg.NewPtrDeleteGroupsRequest())
 			req.Groups = []string{id}
-			resp, err := ask[*kmsg.DeleteGroupsResponse](v.cluster, p.Coordinator, req)
+			resp, err := sendRequest[*kmsg.DeleteGroupsResponse](v.cluster, p.Coordinator, req)
 			if err != nil {
 				return err
 			}
-			return only(resp.Groups, func(r kmsg.DeleteGroupsResponseGroup) error {
+			return singleResultError(resp.Groups, func(r kmsg.DeleteGroupsResponseGroup) error {
 				if protocol.ErrorCode(r.ErrorCode) == protocol.ErrNonEmptyGroup {
 					return inputError("the group has members: stop its consumers, then delete it")
 				}
-				return denied(r.ErrorCode, nil, acl.Delete, acl.Group(id))
+				return responseError(r.ErrorCode, nil, acl.Delete, acl.Group(id))
 			})
 		}})
 }
 
-// only checks that a response contains exactly one result, and returns that result's error.
-func only[R any](results []R, errorOf func(R) error) error {
+// singleResultError checks that a response contains exactly one result, and returns that result's error.
+func singleResultError[R any](results []R, errorOf func(R) error) error {
 	if len(results) != 1 {
 		return fmt.Errorf("the broker returned %d results for one change", len(results))
 	}

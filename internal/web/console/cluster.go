@@ -34,11 +34,11 @@ type cluster struct {
 	who     *request.Caller
 
 	mu    sync.Mutex
-	conns map[int32]*lane
+	conns map[int32]*brokerConn
 }
 
-// lane is the connection to one broker.
-type lane struct {
+// brokerConn is the connection to one broker.
+type brokerConn struct {
 	mu   sync.Mutex
 	conn Conn
 	err  error // the error from connecting, if that failed
@@ -54,12 +54,12 @@ func (c *cluster) close() {
 	}
 }
 
-func (c *cluster) lane(broker int32) *lane {
+func (c *cluster) connTo(broker int32) *brokerConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.conns[broker]
 	if l == nil {
-		l = new(lane)
+		l = new(brokerConn)
 		c.conns[broker] = l
 	}
 	return l
@@ -68,12 +68,12 @@ func (c *cluster) lane(broker int32) *lane {
 // anyBroker is the broker id to use when any broker can answer. The request goes to the broker that serves the page.
 const anyBroker = -1
 
-// ask sends a request to a broker and returns its response.
-func ask[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, err error) {
+// sendRequest sends a request to a broker and returns its response.
+func sendRequest[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, err error) {
 	if broker == anyBroker {
 		broker = c.options.NodeID
 	}
-	l := c.lane(broker)
+	l := c.connTo(broker)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil && l.err == nil {
@@ -91,8 +91,8 @@ func ask[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, e
 	return resp.(R), nil
 }
 
-// latest sets req to the highest version that package kmsg supports, and returns req.
-func latest[R kmsg.Request](req R) R {
+// withLatestVersion sets req to the highest version that package kmsg supports, and returns req.
+func withLatestVersion[R kmsg.Request](req R) R {
 	req.SetVersion(req.MaxVersion())
 	return req
 }
@@ -122,8 +122,8 @@ func resourceWord(t acl.ResourceType) string {
 	return strings.ToLower(t.Name())
 }
 
-// denied converts the error code of a response to an error. For an authorization failure, the error names the missing right.
-func denied(code int16, message *string, op acl.Operation, resource acl.Resource) error {
+// responseError converts the error code of a response to an error. For an authorization failure, the error names the missing right.
+func responseError(code int16, message *string, op acl.Operation, resource acl.Resource) error {
 	switch c := protocol.ErrorCode(code); {
 	case c == protocol.None:
 		return nil
@@ -151,7 +151,7 @@ func askEach[R kmsg.Response, Q kmsg.Request](c *cluster, requests map[int32]Q, 
 	for i, id := range ids {
 		wg.Go(func() {
 			defer fault.Recover(&errs[i])
-			resp, err := ask[R](c, id, requests[id])
+			resp, err := sendRequest[R](c, id, requests[id])
 			if err != nil {
 				errs[i] = err
 				return
@@ -194,11 +194,11 @@ func toLive[T any](c *clusterInfo, req *T) map[int32]*T {
 }
 
 func (c *cluster) describe() (*clusterInfo, error) {
-	req := latest(kmsg.NewPtrDescribeClusterRequest())
+	req := withLatestVersion(kmsg.NewPtrDescribeClusterRequest())
 	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	resp, err := ask[*kmsg.DescribeClusterResponse](c, anyBroker, req)
+	resp, err := sendRequest[*kmsg.DescribeClusterResponse](c, anyBroker, req)
 	if err == nil {
-		err = denied(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
 	}
 	if err != nil {
 		return nil, err
@@ -233,7 +233,7 @@ func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartition
 		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 	}
 	for {
-		resp, err := ask[*kmsg.DescribeTopicPartitionsResponse](c, anyBroker, req)
+		resp, err := sendRequest[*kmsg.DescribeTopicPartitionsResponse](c, anyBroker, req)
 		if err != nil {
 			return err
 		}
@@ -270,14 +270,14 @@ func (c *cluster) topics(names []string) (map[string]*topicParts, error) {
 	if len(names) == 0 {
 		return found, nil
 	}
-	resp, err := ask[*kmsg.MetadataResponse](c, anyBroker, req)
+	resp, err := sendRequest[*kmsg.MetadataResponse](c, anyBroker, req)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range resp.Topics {
 		name := text(t.Topic)
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-		found[name] = &topicParts{name, t.IsInternal, t.Partitions, denied(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
+		found[name] = &topicParts{name, t.IsInternal, t.Partitions, responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
 	}
 	return found, nil
 }
@@ -321,7 +321,7 @@ func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic strin
 			found[name] = o.Offset
 		case first != nil:
 		case errors.As(o.Err, &code):
-			first = denied(code.Code, nil, acl.Describe, acl.Topic(name.Topic))
+			first = responseError(code.Code, nil, acl.Describe, acl.Topic(name.Topic))
 		default:
 			first = o.Err
 		}
@@ -329,5 +329,5 @@ func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic strin
 	return found, first
 }
 
-// every is a filter for cluster.offsets that selects all partitions.
-func every(string, int32) bool { return true }
+// allPartitions is a filter for cluster.offsets that selects all partitions.
+func allPartitions(string, int32) bool { return true }

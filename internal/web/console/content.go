@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// content is a record's key, value or header value, formatted for display.
-type content struct {
+// displayedData is a record's key, value or header value, formatted for display.
+type displayedData struct {
 	Null  bool
 	Size  int
 	Cut   bool   // Text is truncated
@@ -25,8 +25,8 @@ type content struct {
 }
 
 // contentOf presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as a hex dump.
-func contentOf(b []byte, most int, pretty bool) content {
-	c := content{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
+func contentOf(b []byte, most int, pretty bool) displayedData {
+	c := displayedData{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
 	if c.Cut {
 		b = wholeCharacters(b[:most])
 	}
@@ -49,7 +49,7 @@ func contentOf(b []byte, most int, pretty bool) content {
 	if len(short) > 300 {
 		short = strings.ToValidUTF8(short[:300], "") + "…"
 	}
-	c.Short = visible(short)
+	c.Short = escapeUnprintable(short)
 	return c
 }
 

@@ -19,7 +19,7 @@ var functions = template.FuncMap{
 	"join":    strings.Join,
 	"plural":  plural,
 	"ids":     idsText,
-	"visible": visible,
+	"visible": escapeUnprintable,
 
 	"commandFor": commandFor,
 	"topicPath": func(topic string, more ...any) string {
@@ -102,9 +102,9 @@ func idsText(ids []int32) string {
 	return strings.Join(words, ", ")
 }
 
-// visible escapes the unprintable characters in text from a client. Such characters could reverse or hide the text that
+// escapeUnprintable escapes the unprintable characters in text from a client. Such characters could reverse or hide the text that
 // follows them.
-func visible(s string) string {
+func escapeUnprintable(s string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) {
 		return s
 	}
@@ -112,8 +112,8 @@ func visible(s string) string {
 	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`)
 }
 
-// sentence capitalizes the first letter of s and adds a full stop if there is none.
-func sentence(s string) string {
+// toSentence capitalizes the first letter of s and adds a full stop if there is none.
+func toSentence(s string) string {
 	if s == "" {
 		return ""
 	}

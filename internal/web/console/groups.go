@@ -39,8 +39,8 @@ type groupsPage struct {
 
 // listGroups returns the groups that the person may see, sorted by id.
 func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
-	err = askEach(c, toLive(info, latest(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
-		if err := denied(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
+	err = askEach(c, toLive(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
+		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
 			return err
 		}
 		for _, g := range resp.Groups {
@@ -53,7 +53,7 @@ func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
 	return all, err
 }
 
-func (v *visit) groups() error {
+func (v *pageRequest) groupsPage() error {
 	info, err := v.describe()
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (v *visit) groups() error {
 			}
 		}
 	}
-	return v.show("groups", "Groups", "groups", p)
+	return v.showPage("groups", "Groups", "groups", p)
 }
 
 // position is a row in the table of a group's committed offsets. The console shows Unread as the lag.
@@ -138,7 +138,7 @@ type memberRow struct {
 	Partitions                 int
 }
 
-func (v *visit) group() error {
+func (v *pageRequest) group() error {
 	p, err := v.groupPage(v.r.FormValue("id"))
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (v *visit) group() error {
 	return v.showGroup(p)
 }
 
-func (v *visit) showGroup(p *groupPage) error {
+func (v *pageRequest) showGroup(p *groupPage) error {
 	if p.More = len(p.Positions) - positionsShown; p.More > 0 {
 		slices.SortStableFunc(p.Positions, func(a, b position) int { return cmp.Compare(b.Unread, a.Unread) })
 		p.Positions = p.Positions[:positionsShown]
@@ -156,7 +156,7 @@ func (v *visit) showGroup(p *groupPage) error {
 	if err != nil {
 		return err
 	}
-	answers := v.recorded(info, stats.Question{Group: p.ID})
+	answers := v.queryStats(info, stats.Question{Group: p.ID})
 	p.Charts, p.Incomplete, p.Live = answers.charts(), answers.incomplete(), v.r.Method == http.MethodGet
 	lags := answers.lags()
 	for i := range p.Positions {
@@ -165,17 +165,17 @@ func (v *visit) showGroup(p *groupPage) error {
 			o.Chart = new(chartOf("Lag", curve, 0, answers.interval(), countText))
 		}
 	}
-	return v.show("group", "Group "+visible(p.ID), "groups", p)
+	return v.showPage("group", "Group "+escapeUnprintable(p.ID), "groups", p)
 }
 
-func (v *visit) groupPage(id string) (*groupPage, error) {
+func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	if id == "" {
 		return nil, inputError("the URL does not specify a group")
 	}
 	client := v.client()
 	g, err := ops.DescribeGroup(v.cluster.ctx, client, id)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, inputError(fmt.Sprintf("there is no group %s", visible(id)))
+		return nil, inputError(fmt.Sprintf("there is no group %s", escapeUnprintable(id)))
 	}
 	if err != nil {
 		return nil, groupError(err, acl.Describe, id)
@@ -207,7 +207,7 @@ func (v *visit) groupPage(id string) (*groupPage, error) {
 			p.Topics = append(p.Topics, o.Topic)
 		}
 	}
-	p.Reset.Command = p.Reset.command(id, false)
+	p.Reset.Command = p.Reset.commandLine(id, false)
 	p.Moved, _ = strconv.Atoi(v.value("moved"))
 	return p, nil
 }

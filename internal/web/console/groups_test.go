@@ -30,7 +30,7 @@ func (leaderless) Request(_ context.Context, req kmsg.Request) (kmsg.Response, e
 // group to the end of the partition, as it does if no record is as young as the time that was asked for.
 func TestNoPlanWithoutALeader(t *testing.T) {
 	for _, to := range []string{"earliest", "latest", "time"} {
-		v := &visit{cluster: &cluster{ctx: t.Context(), conns: map[int32]*lane{}, options: &Options{
+		v := &pageRequest{cluster: &cluster{ctx: t.Context(), conns: map[int32]*brokerConn{}, options: &Options{
 			Connect: func(context.Context, *request.Caller, int32) (Conn, error) { return leaderless{}, nil }}}}
 		p := &groupPage{ID: "g", Reset: resetForm{To: to, At: "2026-01-31"}, offsets: &ops.GroupOffsets{Group: &ops.Group{ID: "g"},
 			Positions: []ops.Position{{TopicPartition: protocol.TopicPartition{Topic: "t"}, Committed: 3, Start: 0, End: 9}}}}

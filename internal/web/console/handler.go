@@ -44,7 +44,7 @@ type Handler struct {
 	pages    map[string]*template.Template
 	version  string // digest of the assets; part of their URLs, so that browsers do not use stale copies
 	routes   *http.ServeMux
-	reads    reads
+	reads    activeReads
 	provider bool // users can log in through an identity provider
 }
 
@@ -68,40 +68,40 @@ func NewHandler(o Options) *Handler {
 			h.pages[strings.TrimSuffix(strings.TrimPrefix(name, "pages/"), ".html")] = template.Must(template.Must(layout.Clone()).ParseFS(files, name))
 		}
 	}
-	for pattern, serve := range map[string]func(*visit) error{
-		"GET /{$}":                    (*visit).overview,
-		"GET /topics":                 (*visit).topics,
-		"GET /topics/{topic}":         (*visit).topic,
-		"GET /topics/{topic}/records": (*visit).records,
-		"GET /topics/{topic}/records/{partition}/{offset}":       (*visit).record,
-		"GET /topics/{topic}/records/{partition}/{offset}/value": (*visit).download,
-		"GET /topics/{topic}/write":                              (*visit).writeForm,
-		"POST /topics/{topic}/write":                             (*visit).write,
-		"GET /new-topic":                                         (*visit).createForm,
-		"POST /new-topic":                                        (*visit).create,
-		"GET /groups":                                            (*visit).groups,
-		"GET /group":                                             (*visit).group,
-		"POST /group/reset":                                      (*visit).reset,
-		"GET /brokers":                                           (*visit).brokers,
-		"GET /security":                                          (*visit).security,
-		"GET /security/allow":                                    (*visit).allowForm,
-		"POST /security/allow":                                   (*visit).allow,
-		"GET /security/refusals":                                 (*visit).refusals,
-		"GET /security/explain":                                  (*visit).explainRight,
-		// These routes serve forms of type change, and accept both GET and POST.
-		"/topics/{topic}/settings":   (*visit).topicSettings,
-		"/topics/{topic}/partitions": (*visit).addPartitions,
-		"/topics/{topic}/delete":     (*visit).deleteTopic,
-		"/group/delete":              (*visit).deleteGroup,
-		"/brokers/{broker}/settings": (*visit).brokerSettings,
-		"/security/delete-acl":       (*visit).deleteACL,
-		"/security/new-user":         (*visit).newUser,
-		"/security/password":         (*visit).changePassword,
-		"/security/delete-user":      (*visit).deleteUser,
+	for pattern, serve := range map[string]func(*pageRequest) error{
+		"GET /{$}":                    (*pageRequest).overviewPage,
+		"GET /topics":                 (*pageRequest).topicsPage,
+		"GET /topics/{topic}":         (*pageRequest).topic,
+		"GET /topics/{topic}/records": (*pageRequest).showRecords,
+		"GET /topics/{topic}/records/{partition}/{offset}":       (*pageRequest).record,
+		"GET /topics/{topic}/records/{partition}/{offset}/value": (*pageRequest).download,
+		"GET /topics/{topic}/write":                              (*pageRequest).writeForm,
+		"POST /topics/{topic}/write":                             (*pageRequest).write,
+		"GET /new-topic":                                         (*pageRequest).createForm,
+		"POST /new-topic":                                        (*pageRequest).create,
+		"GET /groups":                                            (*pageRequest).groupsPage,
+		"GET /group":                                             (*pageRequest).group,
+		"POST /group/reset":                                      (*pageRequest).reset,
+		"GET /brokers":                                           (*pageRequest).brokersPage,
+		"GET /security":                                          (*pageRequest).securityPage,
+		"GET /security/allow":                                    (*pageRequest).allowForm,
+		"POST /security/allow":                                   (*pageRequest).allow,
+		"GET /security/refusals":                                 (*pageRequest).refusalsPage,
+		"GET /security/explain":                                  (*pageRequest).explainRight,
+		// These routes serve forms of type changeForm, and accept both GET and POST.
+		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
+		"/topics/{topic}/partitions": (*pageRequest).addPartitions,
+		"/topics/{topic}/delete":     (*pageRequest).deleteTopic,
+		"/group/delete":              (*pageRequest).deleteGroup,
+		"/brokers/{broker}/settings": (*pageRequest).brokerSettings,
+		"/security/delete-acl":       (*pageRequest).deleteACL,
+		"/security/new-user":         (*pageRequest).newUser,
+		"/security/password":         (*pageRequest).changePassword,
+		"/security/delete-user":      (*pageRequest).deleteUser,
 	} {
-		h.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.visit(w, r, serve) })
+		h.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.newPageRequest(w, r, serve) })
 	}
-	h.routes.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { h.asset(w, r, r.PathValue("name")) })
+	h.routes.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { h.serveAsset(w, r, r.PathValue("name")) })
 	h.routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		h.Refuse(w, r, http.StatusNotFound, "there is no such page")
 	})
@@ -115,12 +115,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.routes.S
 // served.
 func (h *Handler) Site(provider *web.Provider) *web.Site {
 	h.provider = provider != nil
-	return &web.Site{Public: h.public, Refuse: h.Refuse, Provider: provider}
+	return &web.Site{Public: h.servePublic, Refuse: h.Refuse, Provider: provider}
 }
 
-func (h *Handler) public(w http.ResponseWriter, r *http.Request, status int, problem string) {
+func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int, problem string) {
 	if name, ok := strings.CutPrefix(r.URL.Path, "/assets/"); ok && status == 0 {
-		h.asset(w, r, name)
+		h.serveAsset(w, r, name)
 		return
 	}
 	next := r.PostFormValue("next")
@@ -132,16 +132,16 @@ func (h *Handler) public(w http.ResponseWriter, r *http.Request, status int, pro
 			next = r.URL.RequestURI()
 		}
 	}
-	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": sentence(problem), "Next": next, "User": r.PostFormValue("user"),
+	h.render(w, r, status, "login", "Log in", "", map[string]any{"Problem": toSentence(problem), "Next": next, "User": r.PostFormValue("user"),
 		"Provider": h.provider, "Passwords": web.TakesPasswords(r) || !h.provider})
 }
 
 // Refuse answers with an error page.
 func (h *Handler) Refuse(w http.ResponseWriter, r *http.Request, status int, problem string) {
-	h.render(w, r, status, "error", titleOf(status), "", failure{Text: sentence(problem)})
+	h.render(w, r, status, "error", titleOf(status), "", failure{Text: toSentence(problem)})
 }
 
-func (h *Handler) asset(w http.ResponseWriter, r *http.Request, name string) {
+func (h *Handler) serveAsset(w http.ResponseWriter, r *http.Request, name string) {
 	if _, err := fs.Stat(files, "assets/"+name); err != nil || name == "" || strings.Contains(name, "/") {
 		http.NotFound(w, r)
 		return
@@ -183,21 +183,21 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 	w.Write(b.Bytes())
 }
 
-// visit holds the state of one HTTP request from an authenticated user.
-type visit struct {
+// pageRequest holds the state of one HTTP request from an authenticated user.
+type pageRequest struct {
 	*cluster
 	h *Handler
 	w http.ResponseWriter
 	r *http.Request
 }
 
-func (h *Handler) visit(w http.ResponseWriter, r *http.Request, serve func(*visit) error) {
+func (h *Handler) newPageRequest(w http.ResponseWriter, r *http.Request, serve func(*pageRequest) error) {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	v := &visit{&cluster{ctx: ctx, options: &h.options, who: web.CallerOf(r), conns: map[int32]*lane{}}, h, w, r}
+	v := &pageRequest{&cluster{ctx: ctx, options: &h.options, who: web.CallerOf(r), conns: map[int32]*brokerConn{}}, h, w, r}
 	defer v.close()
 	if err := serve(v); err != nil {
-		status, f := v.explain(err)
+		status, f := v.explainError(err)
 		h.render(w, r, status, "error", titleOf(status), "", f)
 	}
 }
@@ -216,13 +216,13 @@ func titleOf(status int) string {
 	return http.StatusText(status)
 }
 
-func (v *visit) show(name, title, section string, body any) error {
+func (v *pageRequest) showPage(name, title, section string, body any) error {
 	v.h.render(v.w, v.r, http.StatusOK, name, title, section, body)
 	return nil
 }
 
 // seeOther sends the browser to another page, as after a form that has changed something.
-func (v *visit) seeOther(path string, query ...string) error {
+func (v *pageRequest) seeOther(path string, query ...string) error {
 	if len(query) > 0 {
 		path += "?" + queryOf(query...)
 	}
@@ -254,15 +254,15 @@ type inputError string
 // Error implements error.
 func (e inputError) Error() string { return string(e) }
 
-// explain returns the status and the text for an error.
-func (v *visit) explain(err error) (int, failure) {
+// explainError returns the status and the text for an error.
+func (v *pageRequest) explainError(err error) (int, failure) {
 	var refused *deniedError
 	var input inputError
 	var code protocol.ErrorCode
-	f := failure{Text: sentence(err.Error())}
+	f := failure{Text: toSentence(err.Error())}
 	switch {
 	case errors.As(err, &refused):
-		f = v.grant(refused)
+		f = v.describeMissingRight(refused)
 		return http.StatusForbidden, f
 	case errors.As(err, &input):
 		return http.StatusBadRequest, f
@@ -279,28 +279,28 @@ func (v *visit) explain(err error) (int, failure) {
 	return http.StatusBadGateway, f
 }
 
-// grant says which right is missing, and how an administrator grants it.
-func (v *visit) grant(e *deniedError) failure {
+// describeMissingRight says which right is missing, and how an administrator grants it.
+func (v *pageRequest) describeMissingRight(e *deniedError) failure {
 	r := remedyFor(acl.Action{Principal: v.who.Principal, Operation: e.operation, Resource: e.resource}, nil)
-	return failure{Text: sentence(e.Error()), Command: r.Command, Link: r.Link}
+	return failure{Text: toSentence(e.Error()), Command: r.Command, Link: r.Link}
 }
 
 // problemOf converts an error that affects only a part of a page into a failure to show there. It returns nil if err is
 // nil.
-func (v *visit) problemOf(err error) *failure {
+func (v *pageRequest) problemOf(err error) *failure {
 	if err == nil {
 		return nil
 	}
-	_, f := v.explain(err)
+	_, f := v.explainError(err)
 	return &f
 }
 
 // value returns a form field or query parameter, with surrounding spaces removed.
-func (v *visit) value(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
+func (v *pageRequest) value(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 
 // asksForCommand reports whether the request only asks for the command line that is equivalent to a form, and if so writes
 // that command line as the response. The page sends such requests while the user fills in the form.
-func (v *visit) asksForCommand(command string) bool {
+func (v *pageRequest) asksForCommand(command string) bool {
 	if v.r.PostFormValue("do") != "command" {
 		return false
 	}

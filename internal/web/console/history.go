@@ -15,14 +15,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// answers maps a broker id to the answer of that broker's [stats.Recorder]. An answer can contain curves: lists of
+// brokerStats maps a broker id to the answer of that broker's [stats.Recorder]. An answer can contain curves: lists of
 // samples of one metric, newest first.
-type answers map[int32]*stats.Answer
+type brokerStats map[int32]*stats.Answer
 
-// recorded queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
+// queryStats queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
 // of the result, because a page is still useful without them.
-func (c *cluster) recorded(info *clusterInfo, q stats.Question) answers {
-	all := answers{}
+func (c *cluster) queryStats(info *clusterInfo, q stats.Question) brokerStats {
+	all := brokerStats{}
 	askEach(c, toLive(info, envelopeOf(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
 		if a, err := answerOf(resp); err == nil && a.Interval > 0 {
 			all[id] = a
@@ -34,7 +34,7 @@ func (c *cluster) recorded(info *clusterInfo, q stats.Question) answers {
 
 // askOwn asks the recorder of the broker that serves the page.
 func (c *cluster) askOwn(q stats.Question) (*stats.Answer, error) {
-	resp, err := ask[*kmsg.EnvelopeResponse](c, anyBroker, envelopeOf(q))
+	resp, err := sendRequest[*kmsg.EnvelopeResponse](c, anyBroker, envelopeOf(q))
 	if err != nil {
 		return nil, err
 	}
@@ -55,22 +55,22 @@ func answerOf(resp *kmsg.EnvelopeResponse) (*stats.Answer, error) {
 	return a, json.Unmarshal(resp.ResponseData, a)
 }
 
-func (all answers) incomplete() bool {
+func (all brokerStats) incomplete() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *stats.Answer) bool { return a.Incomplete })
 }
 
 // interval returns the longest sampling interval among the brokers that answered.
-func (all answers) interval() (longest time.Duration) {
+func (all brokerStats) interval() (longest time.Duration) {
 	for _, a := range all {
 		longest = max(longest, a.Interval)
 	}
 	return longest
 }
 
-// merge adds one broker's curve c to the cluster-wide curve (the argument into) and returns the result. Both list their
+// mergeSeries adds one broker's curve c to the cluster-wide curve (the argument into) and returns the result. Both list their
 // samples newest first, so samples are matched by how long ago they were taken. The argument step is the sampling interval
 // of the result, and the argument own is that of c.
-func merge(into, c stats.Curve, f stats.Figure, step, own time.Duration) stats.Curve {
+func mergeSeries(into, c stats.Series, f stats.Metric, step, own time.Duration) stats.Series {
 	for age := 0; age < stats.Samples; age++ {
 		at := int(time.Duration(age) * step / own)
 		if at >= len(c) {
@@ -92,7 +92,7 @@ func merge(into, c stats.Curve, f stats.Figure, step, own time.Duration) stats.C
 
 // figures lists the metrics that have charts, with their titles and value formatters, in the order shown on a page.
 var figures = []struct {
-	figure stats.Figure
+	figure stats.Metric
 	title  string
 	text   func(int64) string
 }{
@@ -118,12 +118,12 @@ func rateText(perMinute int64) string {
 }
 
 // charts returns one cluster-wide chart for each metric for which at least one broker returned samples.
-func (all answers) charts() (charts []chart) {
+func (all brokerStats) charts() (charts []chart) {
 	step := all.interval()
 	for _, f := range figures {
-		var sum stats.Curve
+		var sum stats.Series
 		for _, a := range all {
-			sum = merge(sum, a.Curves[f.figure], f.figure, step, a.Interval)
+			sum = mergeSeries(sum, a.Curves[f.figure], f.figure, step, a.Interval)
 		}
 		if len(sum) > 0 {
 			top := int64(0)
@@ -138,11 +138,11 @@ func (all answers) charts() (charts []chart) {
 
 // lags returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
 // part of the history.
-func (all answers) lags() map[protocol.TopicPartition]stats.Curve {
-	found, step := map[protocol.TopicPartition]stats.Curve{}, all.interval()
+func (all brokerStats) lags() map[protocol.TopicPartition]stats.Series {
+	found, step := map[protocol.TopicPartition]stats.Series{}, all.interval()
 	for _, a := range all {
 		for _, p := range a.Partitions {
-			found[p.TopicPartition] = merge(found[p.TopicPartition], p.Curve, stats.Lag, step, a.Interval)
+			found[p.TopicPartition] = mergeSeries(found[p.TopicPartition], p.Curve, stats.Lag, step, a.Interval)
 		}
 	}
 	return found
@@ -158,7 +158,7 @@ type chart struct {
 const chartHeight = 100
 
 // chartOf draws a non-empty curve. The upper edge of the chart is the larger of the curve's maximum and the argument top.
-func chartOf(title string, c stats.Curve, top int64, step time.Duration, text func(int64) string) chart {
+func chartOf(title string, c stats.Series, top int64, step time.Duration, text func(int64) string) chart {
 	peak := slices.Max(c)
 	out := chart{Title: title, Now: text(c[0]), Peak: text(peak), Span: spanText(time.Duration(len(c)) * step), Width: max(1, len(c)-1), Height: chartHeight}
 	var line strings.Builder

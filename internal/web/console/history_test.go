@@ -8,11 +8,11 @@ import (
 )
 
 func TestChartsJoinTheBrokers(t *testing.T) {
-	if charts := (answers{1: {Interval: time.Minute}}).charts(); charts != nil {
+	if charts := (brokerStats{1: {Interval: time.Minute}}).charts(); charts != nil {
 		t.Errorf("charts before the first sample: %v", charts)
 	}
-	type curves = map[stats.Figure]stats.Curve
-	charts := answers{
+	type curves = map[stats.Metric]stats.Series
+	charts := brokerStats{
 		1: {Interval: time.Minute, Curves: curves{stats.BytesIn: {60 << 10, 0, 0, 0}, stats.UnderReplicated: {0, 7}, stats.RecordsIn: {1}}},
 		2: {Interval: 30 * time.Second, Curves: curves{stats.BytesIn: {60 << 10, 5, 0}, stats.UnderReplicated: {0, 0, 7}}},
 	}.charts()

@@ -45,9 +45,9 @@ func (c *opsClient) RequestBroker(_ context.Context, id int32, req kmsg.Request)
 	case *kmsg.ListOffsetsRequest:
 		req.SetVersion(7)
 	default:
-		req = latest(req)
+		req = withLatestVersion(req)
 	}
-	return ask[kmsg.Response](c.cluster, id, req)
+	return sendRequest[kmsg.Response](c.cluster, id, req)
 }
 
 // RequestSharded implements ops.Client for the requests about groups and offsets.
@@ -96,13 +96,13 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 
 // splitByCoordinator makes one request for each coordinator from the entries of its groups.
 func splitByCoordinator[G any](c *cluster, groups []G, idOf func(G) string, requestFor func([]G) kmsg.Request) ([]kgo.ResponseShard, error) {
-	req := latest(kmsg.NewPtrFindCoordinatorRequest())
+	req := withLatestVersion(kmsg.NewPtrFindCoordinatorRequest())
 	byID := map[string]G{}
 	for _, g := range groups {
 		byID[idOf(g)] = g
 		req.CoordinatorKeys = append(req.CoordinatorKeys, idOf(g))
 	}
-	resp, err := ask[*kmsg.FindCoordinatorResponse](c, anyBroker, req)
+	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](c, anyBroker, req)
 	if err != nil {
 		return nil, err
 	}
@@ -198,9 +198,9 @@ func groupError(err error, op acl.Operation, group string) error {
 	case !errors.As(failed, &code):
 		return failed.Err
 	case code != kerr.TopicAuthorizationFailed:
-		return denied(code.Code, nil, op, acl.Group(group))
+		return responseError(code.Code, nil, op, acl.Group(group))
 	case failed.Topic == "": // the broker does not say which of the group's topics is hidden
 		return protocol.ErrTopicAuthorizationFailed
 	}
-	return denied(code.Code, nil, op, acl.Topic(failed.Topic))
+	return responseError(code.Code, nil, op, acl.Topic(failed.Topic))
 }

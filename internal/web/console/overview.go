@@ -17,8 +17,8 @@ import (
 // diskNearlyFull is the disk usage, in percent, at which the overview starts to warn.
 const diskNearlyFull = 85
 
-// trouble is a current problem of the cluster, with advice on how to fix it.
-type trouble struct {
+// clusterProblem is a current problem of the cluster, with advice on how to fix it.
+type clusterProblem struct {
 	Severe  bool   // clients are refused or records are at risk
 	Text    string // a sentence that says what is wrong
 	Help    string // a sentence that says what to do
@@ -29,7 +29,7 @@ type trouble struct {
 // overviewPage is the data for the overview page: the state of the cluster, limited to what the user may see.
 type overviewPage struct {
 	Cluster    *clusterInfo
-	Troubles   []trouble
+	Troubles   []clusterProblem
 	Live       int
 	Topics     int
 	Partitions int
@@ -56,7 +56,7 @@ func (d *disk) Used() int {
 	return int((d.Total - d.Free) * 100 / d.Total)
 }
 
-func (v *visit) overview() error {
+func (v *pageRequest) overviewPage() error {
 	info, err := v.describe()
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (v *visit) overview() error {
 			o.Live++
 			continue
 		}
-		o.Troubles = append(o.Troubles, trouble{true, fmt.Sprintf("Broker %d is down.", b.ID),
+		o.Troubles = append(o.Troubles, clusterProblem{true, fmt.Sprintf("Broker %d is down.", b.ID),
 			"Its log says why it stopped. Start it again on its machine.", "systemctl start barnabas", "/brokers"})
 	}
 	if err := v.findPartitionTroubles(o); err != nil {
@@ -77,16 +77,16 @@ func (v *visit) overview() error {
 	if o.Disks = disks; isDenied(err) {
 		o.Hidden = append(o.Hidden, *v.problemOf(err))
 	} else if err != nil {
-		o.Troubles = append(o.Troubles, trouble{true, sentence(err.Error()), "The disks of this broker are not known.", "barnabas cluster status", "/brokers"})
+		o.Troubles = append(o.Troubles, clusterProblem{true, toSentence(err.Error()), "The disks of this broker are not known.", "barnabas cluster status", "/brokers"})
 	}
 	o.Troubles = append(o.Troubles, diskTroubles(disks)...)
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
-	answers := v.recorded(info, stats.Question{Totals: true, Broker: true})
+	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true})
 	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
 	o.Troubles = append(o.Troubles, certificateTroubles(answers.certificates(time.Now()))...)
-	slices.SortStableFunc(o.Troubles, func(a, b trouble) int {
+	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
 		switch {
 		case a.Severe == b.Severe:
 			return 0
@@ -95,10 +95,10 @@ func (v *visit) overview() error {
 		}
 		return 1
 	})
-	return v.show("overview", "Overview", "overview", o)
+	return v.showPage("overview", "Overview", "overview", o)
 }
 
-func tallyText(t stats.Tally, what string) string {
+func tallyText(t stats.ProblemCount, what string) string {
 	if t.Count == 1 {
 		return fmt.Sprintf("Partition %s-%d %s.", t.First.Topic, t.First.Partition, what)
 	}
@@ -107,32 +107,32 @@ func tallyText(t stats.Tally, what string) string {
 
 // findPartitionTroubles counts the topics and partitions that the user may see, and adds warnings about leaderless and
 // under-replicated partitions to o.
-func (v *visit) findPartitionTroubles(o *overviewPage) error {
+func (v *pageRequest) findPartitionTroubles(o *overviewPage) error {
 	a, err := v.askOwn(stats.Question{Census: true})
 	if err != nil {
 		return err
 	}
 	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
 	if a.Census.Leaderless.Count > 0 {
-		o.Troubles = append(o.Troubles, trouble{true, tallyText(a.Census.Leaderless, "cannot be read or written: there is no leader"),
+		o.Troubles = append(o.Troubles, clusterProblem{true, tallyText(a.Census.Leaderless, "cannot be read or written: there is no leader"),
 			"Start the brokers that have the replicas.", "barnabas topic describe --unavailable", "/topics?only=trouble"})
 	}
 	if a.Census.Behind.Count > 0 {
-		o.Troubles = append(o.Troubles, trouble{false, tallyText(a.Census.Behind, "may be at risk: under-replicated (some replicas are not in sync)"),
+		o.Troubles = append(o.Troubles, clusterProblem{false, tallyText(a.Census.Behind, "may be at risk: under-replicated (some replicas are not in sync)"),
 			"This resolves itself once all brokers are running and their disks have free space.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
 	}
 	return nil
 }
 
-func diskTroubles(disks []disk) (found []trouble) {
+func diskTroubles(disks []disk) (found []clusterProblem) {
 	for i := range disks {
 		d := &disks[i]
 		where := fmt.Sprintf("%s of broker %d", d.Dir, d.Broker)
 		switch {
 		case d.Err != "":
-			found = append(found, trouble{true, fmt.Sprintf("The data directory %s has failed: %s.", where, d.Err), "Replace the disk, then start the broker again.", "barnabas cluster status", "/brokers"})
+			found = append(found, clusterProblem{true, fmt.Sprintf("The data directory %s has failed: %s.", where, d.Err), "Replace the disk, then start the broker again.", "barnabas cluster status", "/brokers"})
 		case d.Total > 0 && d.Used() >= diskNearlyFull:
-			found = append(found, trouble{d.Used() >= 97, fmt.Sprintf("The disk with %s is %d%% full: %s are free.", where, d.Used(), sizeText(d.Free)),
+			found = append(found, clusterProblem{d.Used() >= 97, fmt.Sprintf("The disk with %s is %d%% full: %s are free.", where, d.Used(), sizeText(d.Free)),
 				"Keep the records of large topics for a shorter time.", "barnabas config set topic TOPIC retention.ms=1d", "/brokers"})
 		}
 	}
@@ -157,10 +157,10 @@ func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
 // logDirs asks all brokers for their data directories, including the replicas of the given topics. It calls take for each
 // directory; the calls never overlap.
 func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
-	req := latest(kmsg.NewPtrDescribeLogDirsRequest())
+	req := withLatestVersion(kmsg.NewPtrDescribeLogDirsRequest())
 	req.Topics = topics
 	err := askEach(c, toLive(info, req), func(id int32, resp *kmsg.DescribeLogDirsResponse) error {
-		if err := denied(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
+		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
 			return err
 		}
 		for i := range resp.Dirs {

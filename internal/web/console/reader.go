@@ -15,9 +15,9 @@ import (
 
 // reader reads records of one partition.
 type reader struct {
-	*visit
+	*pageRequest
 	topic   string
-	slice   *slice
+	slice   *offsetRange
 	find    []byte // substring to find in the key, the value or a header; empty matches any record
 	key     []byte // exact key to match; empty matches any record
 	decoder *decoder
@@ -46,7 +46,7 @@ func (r *reader) run(from, to int64) error {
 		if len(batches) == 0 {
 			return nil
 		}
-		next, err := r.walk(batches, from, to)
+		next, err := r.scanBatches(batches, from, to)
 		if errors.Is(err, errEnough) {
 			return nil
 		}
@@ -67,7 +67,7 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = r.slice.partition, from, fetchBytes, -1, -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	resp, err := ask[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
+	resp, err := sendRequest[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
 	if interbroker.IsTooLarge(err) {
 		return nil, fmt.Errorf("the record batch at offset %d is larger than %s, which is too much for this page; %s prints it",
 			from, sizeText(MaxResponseBytes), commandFor("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
@@ -81,14 +81,14 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			*r.budget -= len(p.RecordBatches)
-			return p.RecordBatches, denied(p.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
+			return p.RecordBatches, responseError(p.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
 		}
 	}
 	return nil, nil
 }
 
-// walk examines the records of the complete batches in b, and returns the offset after the last of these batches.
-func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
+// scanBatches examines the records of the complete batches in b, and returns the offset after the last of these batches.
+func (r *reader) scanBatches(b []byte, from, to int64) (next int64, err error) {
 	next = from
 	for len(b) > 0 {
 		h, err := protocol.ParseBatch(b)
@@ -99,7 +99,7 @@ func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
 			return next, err
 		}
 		if !h.IsControl() {
-			if err := protocol.WalkRecords(b, &h, &r.buffer, func(record *protocol.Record) error { return r.look(record, from, to) }); err != nil {
+			if err := protocol.WalkRecords(b, &h, &r.buffer, func(record *protocol.Record) error { return r.examineRecord(record, from, to) }); err != nil {
 				if errors.Is(err, errEnough) {
 					return next, err
 				}
@@ -112,7 +112,7 @@ func (r *reader) walk(b []byte, from, to int64) (next int64, err error) {
 	return next, nil
 }
 
-func (r *reader) look(record *protocol.Record, from, to int64) error {
+func (r *reader) examineRecord(record *protocol.Record, from, to int64) error {
 	if *r.budget -= int(record.SizeBytes); record.Offset >= to || *r.budget <= 0 {
 		return errEnough
 	}
@@ -151,11 +151,11 @@ func hasLargeHeaders(r *protocol.Record) bool {
 }
 
 func (r *reader) matches(record *protocol.Record) bool {
-	if len(r.key) > 0 && !r.decoder.either(record.Key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
+	if len(r.key) > 0 && !r.decoder.matchesRawOrDecoded(record.Key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
 		return false
 	}
 	has := func(b []byte) bool { return bytes.Contains(b, r.find) }
-	if len(r.find) == 0 || r.decoder.either(record.Key, has) || r.decoder.either(record.Value, has) {
+	if len(r.find) == 0 || r.decoder.matchesRawOrDecoded(record.Key, has) || r.decoder.matchesRawOrDecoded(record.Value, has) {
 		return true
 	}
 	for _, h := range headersOf(record) {
@@ -182,7 +182,7 @@ func (d *decoder) wholeRecord(partition int32, record *protocol.Record) recordRo
 	headers := headersOf(record)
 	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(headers)-headersShown), hasLargeHeaders(record)
 	for _, h := range headers[:min(len(headers), headersShown)] {
-		row.Headers = append(row.Headers, headerRow{visible(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
+		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
 	}
 	return row
 }

@@ -47,8 +47,8 @@ const (
 	readers   = 6
 )
 
-// reads counts the record pages that are being loaded, in total and per user.
-type reads struct {
+// activeReads counts the record pages that are being loaded, in total and per user.
+type activeReads struct {
 	mu  sync.Mutex
 	all int
 	of  map[auth.Principal]int
@@ -56,7 +56,7 @@ type reads struct {
 
 var errBusy = inputError("too many record pages are loading at the moment: reload this page")
 
-func (r *reads) begin(who auth.Principal) (end func(), err error) {
+func (r *activeReads) begin(who auth.Principal) (end func(), err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all >= readers || r.of[who] >= readersOf {
@@ -82,8 +82,8 @@ type recordRow struct {
 	Partition int32
 	Offset    int64
 	Time      time.Time
-	Key       content
-	Value     content
+	Key       displayedData
+	Value     displayedData
 	Headers   []headerRow
 	Size      int
 
@@ -96,7 +96,7 @@ func (r *recordRow) Size64() int64 { return int64(r.Size) }
 
 type headerRow struct {
 	Name  string
-	Value content
+	Value displayedData
 }
 
 // recordsPage is the data for a page that lists records of a topic.
@@ -120,8 +120,8 @@ type recordsPage struct {
 	Command    string
 }
 
-// slice is the range of a partition that is read: the offsets in [first, last).
-type slice struct {
+// offsetRange is the range of a partition that is read: the offsets in [first, last).
+type offsetRange struct {
 	partition   int32
 	leader      int32
 	start, end  int64 // the partition's start and end offsets
@@ -131,7 +131,7 @@ type slice struct {
 	unread      int64 // the offset at which the page's read budget ran out; -1 if it did not
 }
 
-func (v *visit) records() error {
+func (v *pageRequest) showRecords() error {
 	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.value("partition"), From: cmp.Or(v.value("from"), "newest"), At: v.value("at"), Find: v.r.FormValue("find"),
 		Key: v.r.FormValue("key"), Limit: defaultRecords}
 	if p.Live = p.From == "live"; p.Live {
@@ -145,7 +145,7 @@ func (v *visit) records() error {
 		return err
 	}
 	defer end()
-	parts, err := v.slices(p)
+	parts, err := v.offsetRanges(p)
 	if err != nil {
 		return err
 	}
@@ -156,11 +156,11 @@ func (v *visit) records() error {
 	if err := v.readPage(p, parts); err != nil {
 		return err
 	}
-	p.Command = p.command()
-	return v.show("records", p.Topic+": records", "topics", p)
+	p.Command = p.commandLine()
+	return v.showPage("records", p.Topic+": records", "topics", p)
 }
 
-func endsOf(all []slice) string {
+func endsOf(all []offsetRange) string {
 	digest := fnv.New64a()
 	for _, s := range all {
 		fmt.Fprintln(digest, s.partition, s.start, s.end)
@@ -171,8 +171,8 @@ func endsOf(all []slice) string {
 // Searches reports whether the page leaves out records that do not match.
 func (p *recordsPage) Searches() bool { return p.Find != "" || p.Key != "" }
 
-// command returns the command line that prints approximately the same records.
-func (p *recordsPage) command() string {
+// commandLine returns the command line that prints approximately the same records.
+func (p *recordsPage) commandLine() string {
 	var words []string
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
@@ -205,8 +205,8 @@ func (p *recordsPage) command() string {
 	return commandFor("consume", p.Topic, words...)
 }
 
-// slices returns the offset range to read in each of the partitions that the page covers.
-func (v *visit) slices(p *recordsPage) (all []slice, err error) {
+// offsetRanges returns the offset range to read in each of the partitions that the page covers.
+func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error) {
 	t, err := v.cluster.topic(p.Topic)
 	if err != nil {
 		return nil, err
@@ -226,7 +226,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 		if isDenied(err) || len(ends) == 0 {
 			return nil, err
 		}
-		p.Notes = append(p.Notes, sentence(err.Error()))
+		p.Notes = append(p.Notes, toSentence(err.Error()))
 	}
 	var at map[protocol.TopicPartition]int64
 	offset := int64(0)
@@ -258,7 +258,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not answer.", part.Partition))
 			continue
 		}
-		s := slice{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}
+		s := offsetRange{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}
 		switch p.From {
 		case "offset":
 			s.first = min(max(offset, start), end)
@@ -278,7 +278,7 @@ func (v *visit) slices(p *recordsPage) (all []slice, err error) {
 	// Read the key's default partition first. The others are read too, because a producer may choose any partition.
 	if p.Key != "" {
 		p.KeyIn = partitionOf([]byte(p.Key), p.Partitions)
-		if i := slices.IndexFunc(all, func(s slice) bool { return s.partition == p.KeyIn }); i > 0 {
+		if i := slices.IndexFunc(all, func(s offsetRange) bool { return s.partition == p.KeyIn }); i > 0 {
 			all[0], all[i] = all[i], all[0]
 		}
 	}
@@ -318,7 +318,7 @@ func timeArgument(s string) string {
 // readPage reads the records for a page. To show the newest records, it starts a little before the end of each partition
 // and moves further back until it has found enough. One step may not be enough, because offsets can have gaps and a search
 // skips records that do not match.
-func (v *visit) readPage(p *recordsPage, all []slice) error {
+func (v *pageRequest) readPage(p *recordsPage, all []offsetRange) error {
 	backward := p.From == "newest" || p.From == "before"
 	order := func(a, b recordRow) int {
 		c := cmp.Or(a.Time.Compare(b.Time), int(a.Partition)-int(b.Partition), cmp.Compare(a.Offset, b.Offset))
@@ -338,7 +338,7 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	var rows []recordRow
 	// hasMore reports whether older records of a partition may belong on the page. That can be true even if the page is
 	// full, because other partitions may have filled it with records that are older still.
-	hasMore := func(s slice) bool {
+	hasMore := func(s offsetRange) bool {
 		return s.last > s.start && (len(rows) < p.Limit || p.Partition == "" && s.oldestMs > rows[len(rows)-1].Time.UnixMilli())
 	}
 	for round := 0; ; round++ {
@@ -352,12 +352,12 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 				from = max(s.start, s.last-back)
 				to = s.last
 			}
-			read := reader{visit: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), decoder: decode, limit: p.Limit, last: backward, budget: &budget}
+			read := reader{pageRequest: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), decoder: decode, limit: p.Limit, last: backward, budget: &budget}
 			if err := read.run(from, to); err != nil {
 				if isDenied(err) {
 					return err
 				}
-				p.Notes = append(p.Notes, sentence(fmt.Sprintf("partition %d: %v", s.partition, err)))
+				p.Notes = append(p.Notes, toSentence(fmt.Sprintf("partition %d: %v", s.partition, err)))
 				s.oldestMs = math.MinInt64
 			}
 			if budget <= 0 && read.next < to {
@@ -382,22 +382,22 @@ func (v *visit) readPage(p *recordsPage, all []slice) error {
 	}
 	if budget <= 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("The search ended after %s of records.", sizeText(pageBytes)))
-		if backward && slices.ContainsFunc(all, func(s slice) bool { return s.unread >= 0 }) {
+		if backward && slices.ContainsFunc(all, func(s offsetRange) bool { return s.unread >= 0 }) {
 			p.Notes = append(p.Notes, "Records that are newer than those on this page may be missing.")
 		}
 	}
 	if decode.spent {
-		p.Notes = append(p.Notes, sentence(errSpent.Error()+": some records were shown and searched as bytes"))
+		p.Notes = append(p.Notes, toSentence(errSpent.Error()+": some records were shown and searched as bytes"))
 	}
 	p.Rows = rows
 	if len(all) == 1 && p.Partition != "" && !p.Live {
-		p.neighbours(&all[0], backward)
+		p.setPagingLinks(&all[0], backward)
 	}
 	return nil
 }
 
-// neighbours sets the offsets for the links to older and newer records, on a page that shows a single partition.
-func (p *recordsPage) neighbours(s *slice, backward bool) {
+// setPagingLinks sets the offsets for the links to older and newer records, on a page that shows a single partition.
+func (p *recordsPage) setPagingLinks(s *offsetRange, backward bool) {
 	low, high := s.first, s.first
 	if backward {
 		low, high = s.last, s.until
@@ -433,7 +433,7 @@ type recordPage struct {
 // NextOffset returns the offset after that of the record.
 func (p *recordPage) NextOffset() int64 { return p.Offset + 1 }
 
-func (v *visit) record() error {
+func (v *pageRequest) record() error {
 	p := &recordPage{Topic: v.r.PathValue("topic")}
 	err := v.readRecord(func(partition int32, r *protocol.Record) {
 		p.recordRow = (&decoder{visit: v}).wholeRecord(partition, r)
@@ -442,11 +442,11 @@ func (v *visit) record() error {
 		return err
 	}
 	p.Command = commandFor("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
-	return v.show("record", fmt.Sprintf("%s-%d @ %d", p.Topic, p.Partition, p.Offset), "topics", p)
+	return v.showPage("record", fmt.Sprintf("%s-%d @ %d", p.Topic, p.Partition, p.Offset), "topics", p)
 }
 
 // download sends the value of a record as it is.
-func (v *visit) download() error {
+func (v *pageRequest) download() error {
 	var value []byte
 	name := ""
 	err := v.readRecord(func(partition int32, r *protocol.Record) {
@@ -464,7 +464,7 @@ func (v *visit) download() error {
 }
 
 // readRecord calls f with the record that the URL names.
-func (v *visit) readRecord(f func(partition int32, r *protocol.Record)) error {
+func (v *pageRequest) readRecord(f func(partition int32, r *protocol.Record)) error {
 	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(v.r.PathValue("offset"), 10, 64)
 	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
@@ -483,7 +483,7 @@ func (v *visit) readRecord(f func(partition int32, r *protocol.Record)) error {
 		return protocol.ErrUnknownTopicOrPartition
 	}
 	budget := pageBytes
-	read := reader{visit: v, topic: t.name, slice: &slice{partition: int32(partition), leader: t.partitions[partition].Leader}, budget: &budget}
+	read := reader{pageRequest: v, topic: t.name, slice: &offsetRange{partition: int32(partition), leader: t.partitions[partition].Leader}, budget: &budget}
 	batches, err := read.fetch(offset)
 	if errors.Is(err, protocol.ErrOffsetOutOfRange) {
 		return inputError(fmt.Sprintf("partition %d has no offset %d: the record has been deleted, or is not there yet", partition, offset))

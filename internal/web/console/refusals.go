@@ -46,7 +46,7 @@ func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 		return &remedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
 	}
 	r, who := &remedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
-	if plain := func(s string) bool { return s == strings.TrimSpace(visible(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
+	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
 		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
 	}
 	return r
@@ -66,7 +66,7 @@ func (r *refusalRow) Remedy() *remedy {
 // What returns the resource in words.
 func (r *refusalRow) What() string { return resourceText(r.Resource) }
 
-func (v *visit) refusals() error {
+func (v *pageRequest) refusalsPage() error {
 	if !v.who.May(acl.Describe, acl.Cluster()) { // the recorders would return an empty list instead of an error
 		return &deniedError{acl.Describe, acl.Cluster()}
 	}
@@ -75,7 +75,7 @@ func (v *visit) refusals() error {
 		return err
 	}
 	p := &refusalsPage{Find: v.value("find")}
-	find, answers := strings.ToLower(p.Find), v.recorded(info, stats.Question{Refusals: true})
+	find, answers := strings.ToLower(p.Find), v.queryStats(info, stats.Question{Refusals: true})
 	for _, b := range info.Brokers {
 		if answers[b.ID] == nil {
 			p.Silent = append(p.Silent, b.ID)
@@ -89,7 +89,7 @@ func (v *visit) refusals() error {
 	}
 	slices.SortFunc(p.Rows, func(a, b refusalRow) int { return b.Last.Compare(a.Last) })
 	p.Total, p.Rows = len(p.Rows), p.Rows[:min(len(p.Rows), refusalsOnPage)]
-	return v.show("refusals", "Refusals", "security", p)
+	return v.showPage("refusals", "Refusals", "security", p)
 }
 
 // explainPage says whether a principal may do something, and why.
@@ -113,14 +113,14 @@ type consideredRow struct {
 	Why     string // why the ACL does not apply; empty if it does
 }
 
-func (v *visit) explainRight() error {
+func (v *pageRequest) explainRight() error {
 	p := &explainPage{Principal: v.value("principal"), Operation: cmp.Or(v.value("operation"), "Read"), Type: cmp.Or(v.value("type"), "Topic"),
 		Name: v.value("name"), Host: v.value("host")}
 	p.Operations, p.Types = formChoices(acl.Read)
 	if p.Principal != "" {
-		p.Failure = v.problemOf(v.decide(p))
+		p.Failure = v.problemOf(v.explainAccess(p))
 	}
-	return v.show("explain", "Why is it refused?", "security", p)
+	return v.showPage("explain", "Why is it refused?", "security", p)
 }
 
 // action parses the form's fields into the action to be authorized.
@@ -146,10 +146,10 @@ func (p *explainPage) action() (a acl.Action, err error) {
 	return a, nil
 }
 
-// decide answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
+// explainAccess answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
 // groups of principals or allow.everyone.if.no.acl.found. To keep them confidential, decide uses these settings only for a
 // user who may change all ACLs anyway.
-func (v *visit) decide(p *explainPage) error {
+func (v *pageRequest) explainAccess(p *explainPage) error {
 	a, err := p.action()
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (v *visit) decide(p *explainPage) error {
 		return err
 	}
 	options := acl.Options{ProtectedTopics: v.who.Context.Config().Broker().Authorization.ProtectedTopics}
-	if own := v.who.Context.ACLs; own != nil && v.who.Sees(acl.Alter, acl.Cluster()) {
+	if own := v.who.Context.ACLs; own != nil && v.who.MayQuietly(acl.Alter, acl.Cluster()) {
 		options = own.Options()
 	} else {
 		p.Note = "This is what the ACLs say. Super users, groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."

@@ -29,8 +29,8 @@ type move struct {
 	From, To  int64
 }
 
-// command returns the command line that does the same as the form.
-func (f *resetForm) command(group string, execute bool) string {
+// commandLine returns the command line that does the same as the form.
+func (f *resetForm) commandLine(group string, execute bool) string {
 	var words []string
 	if f.Topic == "" {
 		words = append(words, "--all-topics")
@@ -55,10 +55,10 @@ func (f *resetForm) command(group string, execute bool) string {
 
 // reset handles the form that moves offsets. The first submission only returns a plan. Offsets change when the user submits
 // that plan, so the change is exactly what the user has seen.
-func (v *visit) reset() error {
+func (v *pageRequest) reset() error {
 	id := v.r.FormValue("id")
 	f := resetForm{Topic: v.value("topic"), To: v.value("to"), At: v.value("at")}
-	if v.asksForCommand(f.command(id, false)) {
+	if v.asksForCommand(f.commandLine(id, false)) {
 		return nil
 	}
 	p, err := v.groupPage(id)
@@ -80,7 +80,7 @@ func (v *visit) reset() error {
 	} else {
 		p.Plan, err = v.plan(p)
 		p.Planned = err == nil
-		p.Reset.Command = p.Reset.command(id, len(p.Plan) > 0)
+		p.Reset.Command = p.Reset.commandLine(id, len(p.Plan) > 0)
 	}
 	p.Failure = v.problemOf(err)
 	return v.showGroup(p)
@@ -107,7 +107,7 @@ func (f *resetForm) target() (ops.Reset, error) {
 }
 
 // plan returns what a reset changes.
-func (v *visit) plan(p *groupPage) ([]move, error) {
+func (v *pageRequest) plan(p *groupPage) ([]move, error) {
 	reset, err := p.Reset.target()
 	if err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func readPlan(fields []string) (plan []move, err error) {
 }
 
 // commit commits the offsets of a plan.
-func (v *visit) commit(p *groupPage) error {
+func (v *pageRequest) commit(p *groupPage) error {
 	changes := make([]ops.OffsetChange, len(p.Plan))
 	for i, m := range p.Plan {
 		changes[i] = ops.OffsetChange{Topic: m.Topic, Partition: m.Partition, Offset: m.To}

@@ -22,7 +22,7 @@ var schemaNames = map[sr.SchemaType]string{sr.TypeAvro: "Avro", sr.TypeProtobuf:
 
 // decoder turns the keys and values of one page into JSON, with the schemas that the person may read.
 type decoder struct {
-	visit   *visit
+	visit   *pageRequest
 	schemas *serde.Schemas // created on first use, when some data contains a schema id
 	until   time.Time
 	asked   map[int]bool
@@ -56,7 +56,7 @@ func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error
 
 // content is like contentOf, but for data that may have a schema. If the schema cannot be read or the data does not match
 // it, content shows the raw bytes.
-func (d *decoder) content(data []byte, most int, pretty bool) content {
+func (d *decoder) content(data []byte, most int, pretty bool) displayedData {
 	text, codec, err := d.decode(data, max(most, decodedInList))
 	if err == nil {
 		c := contentOf(text, most, pretty)
@@ -70,8 +70,8 @@ func (d *decoder) content(data []byte, most int, pretty bool) content {
 	return c
 }
 
-// either reports whether the function test accepts the raw data or its decoded JSON form.
-func (d *decoder) either(data []byte, test func([]byte) bool) bool {
+// matchesRawOrDecoded reports whether the function test accepts the raw data or its decoded JSON form.
+func (d *decoder) matchesRawOrDecoded(data []byte, test func([]byte) bool) bool {
 	if test(data) {
 		return true
 	}

@@ -49,7 +49,7 @@ func (a *aclRow) Resource() string {
 	return strings.ToLower(a.ResourceType.Name()) + " " + a.ResourceName
 }
 
-func (v *visit) security() error {
+func (v *pageRequest) securityPage() error {
 	p := &securityPage{Find: v.value("find")}
 	var err error
 	if p.Users, err = v.users(); err != nil {
@@ -68,14 +68,14 @@ func (v *visit) security() error {
 	p.Users = p.Users[:len(p.Users)-p.MoreUsers]
 	p.Total = len(p.ACLs)
 	p.ACLs = p.ACLs[:min(len(p.ACLs), aclsOnPage)]
-	return v.show("security", "Security", "security", p)
+	return v.showPage("security", "Security", "security", p)
 }
 
 // users returns the users with SCRAM credentials.
-func (v *visit) users() (all []userRow, err error) {
-	resp, err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](v.cluster, anyBroker, latest(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()))
+func (v *pageRequest) users() (all []userRow, err error) {
+	resp, err := sendRequest[*kmsg.DescribeUserSCRAMCredentialsResponse](v.cluster, anyBroker, withLatestVersion(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()))
 	if err == nil {
-		err = denied(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
 	}
 	if err != nil {
 		return nil, err
@@ -94,13 +94,13 @@ func (v *visit) users() (all []userRow, err error) {
 }
 
 // acls returns the ACLs on the resources that a filter selects.
-func (v *visit) acls(f acl.Filter) (all []aclRow, err error) {
-	req := latest(kmsg.NewPtrDescribeACLsRequest())
+func (v *pageRequest) acls(f acl.Filter) (all []aclRow, err error) {
+	req := withLatestVersion(kmsg.NewPtrDescribeACLsRequest())
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
 	req.Operation, req.PermissionType = kmsg.ACLOperation(acl.AnyOperation), kmsg.ACLPermissionType(acl.AnyPermission)
-	resp, err := ask[*kmsg.DescribeACLsResponse](v.cluster, anyBroker, req)
+	resp, err := sendRequest[*kmsg.DescribeACLsResponse](v.cluster, anyBroker, req)
 	if err == nil {
-		err = denied(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
+		err = responseError(resp.ErrorCode, resp.ErrorMessage, acl.Describe, acl.Cluster())
 	}
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ type allowPage struct {
 	Failure                                *failure
 }
 
-func (v *visit) allowPage() (*allowPage, acl.Binding) {
+func (v *pageRequest) allowPage() (*allowPage, acl.Binding) {
 	p := &allowPage{Principal: v.value("principal"), Operation: cmp.Or(v.value("operation"), "Read"), Type: cmp.Or(v.value("type"), "Topic"),
 		Name: v.value("name"), Host: cmp.Or(v.value("host"), acl.Wildcard), Prefixed: v.value("prefixed") != ""}
 	p.Operations, p.Types = formChoices(acl.All)
@@ -158,37 +158,37 @@ func (v *visit) allowPage() (*allowPage, acl.Binding) {
 	return p, b
 }
 
-func (v *visit) allowForm() error {
+func (v *pageRequest) allowForm() error {
 	p, _ := v.allowPage()
-	return v.show("allow", "Allow", "security", p)
+	return v.showPage("allow", "Allow", "security", p)
 }
 
-func (v *visit) allow() error {
+func (v *pageRequest) allow() error {
 	p, b := v.allowPage()
 	if v.asksForCommand(p.Command) {
 		return nil
 	}
 	if err := v.createACL(b); err != nil {
 		p.Failure = v.problemOf(err)
-		return v.show("allow", "Allow", "security", p)
+		return v.showPage("allow", "Allow", "security", p)
 	}
 	return v.seeOther("/security", "find", b.Principal)
 }
 
-func (v *visit) createACL(b acl.Binding) error {
+func (v *pageRequest) createACL(b acl.Binding) error {
 	if err := b.Validate(); err != nil {
 		return err
 	}
-	req := latest(kmsg.NewPtrCreateACLsRequest())
+	req := withLatestVersion(kmsg.NewPtrCreateACLsRequest())
 	req.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: b.ResourceName,
 		ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: b.Principal, Host: b.Host,
 		Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)}}
-	resp, err := ask[*kmsg.CreateACLsResponse](v.cluster, anyBroker, req)
+	resp, err := sendRequest[*kmsg.CreateACLsResponse](v.cluster, anyBroker, req)
 	if err != nil {
 		return err
 	}
 	for _, r := range resp.Results {
-		if err := denied(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster()); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage, acl.Alter, acl.Cluster()); err != nil {
 			return err
 		}
 	}

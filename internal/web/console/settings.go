@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// configured identifies a resource that has settings: a topic, a broker, or all brokers.
-type configured struct {
+// configResource identifies a resource that has settings: a topic, a broker, or all brokers.
+type configResource struct {
 	kind   kmsg.ConfigResourceType
 	name   string
 	broker int32             // the broker to send the requests to
@@ -20,8 +20,8 @@ type configured struct {
 	guard  acl.Resource
 }
 
-func configuredTopic(name string) configured {
-	return configured{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
+func configuredTopic(name string) configResource {
+	return configResource{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
 }
 
 type settingRow struct {
@@ -41,15 +41,15 @@ var sources = map[kmsg.ConfigSource]string{
 
 // settings returns the settings of a resource. Those with default values are included only if all is true. Settings made on
 // the resource itself come first.
-func (v *visit) settings(of configured, all bool) (rows []settingRow, err error) {
-	req := latest(kmsg.NewPtrDescribeConfigsRequest())
+func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, err error) {
+	req := withLatestVersion(kmsg.NewPtrDescribeConfigsRequest())
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of.kind, ResourceName: of.name}}
-	resp, err := ask[*kmsg.DescribeConfigsResponse](v.cluster, of.broker, req)
+	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](v.cluster, of.broker, req)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range resp.Resources {
-		if err := denied(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, of.guard); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, of.guard); err != nil {
 			return nil, err
 		}
 		for _, c := range r.Configs {
@@ -74,8 +74,8 @@ func (v *visit) settings(of configured, all bool) (rows []settingRow, err error)
 	return rows, nil
 }
 
-// assignment parses a name=value line of a settings form.
-func assignment(line string) (name string, value *string, err error) {
+// parseSettingLine parses a name=value line of a settings form.
+func parseSettingLine(line string) (name string, value *string, err error) {
 	name, text, ok := strings.Cut(line, "=")
 	if !ok {
 		return "", nil, inputError(fmt.Sprintf("write settings as name=value, one per line, not as %s", line))
@@ -86,16 +86,16 @@ func assignment(line string) (name string, value *string, err error) {
 // settingLines returns the lines of a settings field in the form that a command takes, without spaces around the equals
 // sign.
 func settingLines(text string) []string {
-	all := entries(text)
+	all := formLines(text)
 	for i, line := range all {
-		if name, value, err := assignment(line); err == nil {
+		if name, value, err := parseSettingLine(line); err == nil {
 			all[i] = name + "=" + *value
 		}
 	}
 	return all
 }
 
-func (v *visit) topicSettings() error {
+func (v *pageRequest) topicSettings() error {
 	c, t, err := v.topicChange("Change settings", "/settings")
 	if err != nil {
 		return err
@@ -113,10 +113,10 @@ func (v *visit) topicSettings() error {
 }
 
 // brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
-func (v *visit) brokerSettings() error {
+func (v *pageRequest) brokerSettings() error {
 	name := v.r.PathValue("broker")
-	of, words := configured{kmsg.ConfigResourceTypeBroker, "", anyBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, acl.Cluster()}, []string{"cluster"}
-	c := &change{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
+	of, words := configResource{kmsg.ConfigResourceTypeBroker, "", anyBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, acl.Cluster()}, []string{"cluster"}
+	c := &changeForm{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
 	if name != "all" {
 		info, err := v.describe()
 		if err != nil {
@@ -144,12 +144,12 @@ func (v *visit) brokerSettings() error {
 }
 
 // serveSettings completes and serves a form that sets some settings and resets others.
-func (v *visit) serveSettings(c *change, of configured, example string, command func(set, reset []string) string) error {
-	c.Fields = []field{
-		{Name: "set", Label: "Set", Value: lines(v.r.PostFormValue("set")), Kind: "lines", Help: "One per line, such as " + example + ". The others stay as they are."},
-		{Name: "reset", Label: "Reset to the default", Value: lines(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
+func (v *pageRequest) serveSettings(c *changeForm, of configResource, example string, command func(set, reset []string) string) error {
+	c.Fields = []formField{
+		{Name: "set", Label: "Set", Value: normalizeLineEnds(v.r.PostFormValue("set")), Kind: "lines", Help: "One per line, such as " + example + ". The others stay as they are."},
+		{Name: "reset", Label: "Reset to the default", Value: normalizeLineEnds(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
 	}
-	set, reset := settingLines(c.Fields[0].Value), entries(c.Fields[1].Value)
+	set, reset := settingLines(c.Fields[0].Value), formLines(c.Fields[1].Value)
 	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
 		c.Command = command([]string{"KEY=VALUE"}, nil)
 	}
@@ -165,13 +165,13 @@ func (v *visit) serveSettings(c *change, of configured, example string, command 
 	return v.serveChange(c)
 }
 
-func (v *visit) alterSettings(of configured, set, reset []string) error {
+func (v *pageRequest) alterSettings(of configResource, set, reset []string) error {
 	if len(set)+len(reset) == 0 {
 		return inputError("no setting is specified")
 	}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
 	for _, line := range set {
-		name, value, err := assignment(line)
+		name, value, err := parseSettingLine(line)
 		if err != nil {
 			return err
 		}
@@ -180,13 +180,13 @@ func (v *visit) alterSettings(of configured, set, reset []string) error {
 	for _, name := range reset {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
 	}
-	req := latest(kmsg.NewPtrIncrementalAlterConfigsRequest())
+	req := withLatestVersion(kmsg.NewPtrIncrementalAlterConfigsRequest())
 	req.Resources = append(req.Resources, resource)
-	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
+	resp, err := sendRequest[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
 	if err != nil {
 		return err
 	}
-	return only(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
-		return denied(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
+	return singleResultError(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
+		return responseError(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
 	})
 }

@@ -42,7 +42,7 @@ type topicsPage struct {
 	Sizes bool // the user may see the sizes
 }
 
-func (v *visit) topics() error {
+func (v *pageRequest) topicsPage() error {
 	p := &topicsPage{Find: v.value("find"), Only: v.value("only"), From: v.value("from"), Rows: []topicRow{}}
 	own, err := v.askOwn(stats.Question{Search: &stats.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
 	if err != nil {
@@ -65,9 +65,9 @@ func (v *visit) topics() error {
 	if err != nil {
 		return err
 	}
-	p.Sizes = v.sizes(info, p.Rows) == nil
-	v.rates(info, p.Rows)
-	return v.show("topics", "Topics", "topics", p)
+	p.Sizes = v.fillSizes(info, p.Rows) == nil
+	v.fillRates(info, p.Rows)
+	return v.showPage("topics", "Topics", "topics", p)
 }
 
 func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
@@ -84,13 +84,13 @@ func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
 	}
 }
 
-// rates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
-func (v *visit) rates(info *clusterInfo, rows []topicRow) {
+// fillRates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
+func (v *pageRequest) fillRates(info *clusterInfo, rows []topicRow) {
 	var q stats.Question
 	for i := range rows {
 		q.Rates = append(q.Rates, rows[i].Name)
 	}
-	all := v.recorded(info, q)
+	all := v.queryStats(info, q)
 	for i := range rows {
 		for _, a := range all {
 			if a.Rates != nil {
@@ -103,8 +103,8 @@ func (v *visit) rates(info *clusterInfo, rows []topicRow) {
 	}
 }
 
-// sizes sets each row's Bytes to the total size of all replicas of the topic.
-func (v *visit) sizes(info *clusterInfo, rows []topicRow) error {
+// fillSizes sets each row's Bytes to the total size of all replicas of the topic.
+func (v *pageRequest) fillSizes(info *clusterInfo, rows []topicRow) error {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (p *partitionRow) Missing() []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
 }
 
-func (v *visit) topic() error {
+func (v *pageRequest) topic() error {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (v *visit) topic() error {
 	if err != nil {
 		return err
 	}
-	answers := v.recorded(info, stats.Question{Topic: t.name})
+	answers := v.queryStats(info, stats.Question{Topic: t.name})
 	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
 	if err := v.addSizes(info, p); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
@@ -192,16 +192,16 @@ func (v *visit) topic() error {
 	if p.Settings, err = v.settings(configuredTopic(t.name), p.All); err != nil {
 		p.Hidden = append(p.Hidden, *v.problemOf(err))
 	}
-	return v.show("topic", t.name, "topics", p)
+	return v.showPage("topic", t.name, "topics", p)
 }
 
-func (v *visit) addOffsets(p *topicPage, t *topicParts) error {
+func (v *pageRequest) addOffsets(p *topicPage, t *topicParts) error {
 	asked := map[string]*topicParts{t.name: t}
-	start, err := v.offsets(asked, every, atStart)
+	start, err := v.offsets(asked, allPartitions, atStart)
 	if err != nil {
 		return err
 	}
-	end, err := v.offsets(asked, every, atEnd)
+	end, err := v.offsets(asked, allPartitions, atEnd)
 	for i := range p.Partitions {
 		row := &p.Partitions[i]
 		key := protocol.TopicPartition{Topic: t.name, Partition: row.Partition}
@@ -215,7 +215,7 @@ func (v *visit) addOffsets(p *topicPage, t *topicParts) error {
 	return err
 }
 
-func (v *visit) addSizes(info *clusterInfo, p *topicPage) error {
+func (v *pageRequest) addSizes(info *clusterInfo, p *topicPage) error {
 	index := map[int32]*partitionRow{}
 	topic := kmsg.DescribeLogDirsRequestTopic{Topic: p.Name}
 	for i := range p.Partitions {
@@ -250,13 +250,13 @@ type newTopic struct {
 	Failure    *failure
 }
 
-func (v *visit) createForm() error {
+func (v *pageRequest) createForm() error {
 	f := v.newTopic()
-	return v.show("new-topic", "New topic", "topics", f)
+	return v.showPage("new-topic", "New topic", "topics", f)
 }
 
-func (v *visit) newTopic() *newTopic {
-	f := &newTopic{Name: v.value("name"), Partitions: v.value("partitions"), Replicas: v.value("replicas"), Settings: lines(v.r.FormValue("settings"))}
+func (v *pageRequest) newTopic() *newTopic {
+	f := &newTopic{Name: v.value("name"), Partitions: v.value("partitions"), Replicas: v.value("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
 	var words []string
 	if f.Partitions != "" {
 		words = append(words, "-p", f.Partitions)
@@ -271,22 +271,22 @@ func (v *visit) newTopic() *newTopic {
 	return f
 }
 
-// lines converts the CR LF line ends that browsers send in form fields to LF.
-func lines(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
+// normalizeLineEnds converts the CR LF line ends that browsers send in form fields to LF.
+func normalizeLineEnds(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 
-func (v *visit) create() error {
+func (v *pageRequest) create() error {
 	f := v.newTopic()
 	if v.asksForCommand(f.Command) {
 		return nil
 	}
 	if err := v.createTopic(f); err != nil {
 		f.Failure = v.problemOf(err)
-		return v.show("new-topic", "New topic", "topics", f)
+		return v.showPage("new-topic", "New topic", "topics", f)
 	}
 	return v.seeOther("/topics/" + f.Name)
 }
 
-func (v *visit) createTopic(f *newTopic) error {
+func (v *pageRequest) createTopic(f *newTopic) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = f.Name, -1, -1
 	if f.Name == "" {
@@ -306,21 +306,21 @@ func (v *visit) createTopic(f *newTopic) error {
 		}
 		t.ReplicationFactor = int16(n)
 	}
-	for _, line := range entries(f.Settings) {
-		name, value, err := assignment(line)
+	for _, line := range formLines(f.Settings) {
+		name, value, err := parseSettingLine(line)
 		if err != nil {
 			return err
 		}
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
 	}
-	req := latest(kmsg.NewPtrCreateTopicsRequest())
+	req := withLatestVersion(kmsg.NewPtrCreateTopicsRequest())
 	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, changeTimeoutMs
-	resp, err := ask[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
+	resp, err := sendRequest[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
 	if err != nil {
 		return err
 	}
 	for _, answer := range resp.Topics {
-		if err := denied(answer.ErrorCode, answer.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
+		if err := responseError(answer.ErrorCode, answer.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
 			return err
 		}
 	}

@@ -32,13 +32,13 @@ type writePage struct {
 // LastPartition returns the number of the topic's last partition.
 func (p *writePage) LastPartition() int { return p.Partitions - 1 }
 
-func (v *visit) writePage() (*writePage, *topicParts, error) {
+func (v *pageRequest) writePage() (*writePage, *topicParts, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return nil, nil, err
 	}
 	p := &writePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.value("partition"), Key: v.r.FormValue("key"),
-		Value: lines(v.r.FormValue("value")), Headers: lines(v.r.FormValue("headers")), Delete: v.value("delete") != ""}
+		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.value("delete") != ""}
 	arguments := []string{t.name, p.Value}
 	var words []string
 	if p.Delete {
@@ -59,15 +59,15 @@ func (v *visit) writePage() (*writePage, *topicParts, error) {
 	return p, t, nil
 }
 
-func (v *visit) writeForm() error {
+func (v *pageRequest) writeForm() error {
 	p, _, err := v.writePage()
 	if err != nil {
 		return err
 	}
-	return v.show("write", p.Topic+": write a record", "topics", p)
+	return v.showPage("write", p.Topic+": write a record", "topics", p)
 }
 
-func (v *visit) write() error {
+func (v *pageRequest) write() error {
 	p, t, err := v.writePage()
 	if err != nil {
 		return err
@@ -80,10 +80,10 @@ func (v *visit) write() error {
 	} else {
 		p.Written, p.WrittenAt = fmt.Sprintf("partition %d, offset %d", partition, offset), fmt.Sprintf("%d/%d", partition, offset)
 	}
-	return v.show("write", p.Topic+": write a record", "topics", p)
+	return v.showPage("write", p.Topic+": write a record", "topics", p)
 }
 
-func (v *visit) produce(p *writePage, t *topicParts) (partition int32, offset int64, err error) {
+func (v *pageRequest) produce(p *writePage, t *topicParts) (partition int32, offset int64, err error) {
 	if partition, err = choosePartition(p, t); err != nil {
 		return 0, 0, err
 	}
@@ -115,13 +115,13 @@ func (v *visit) produce(p *writePage, t *topicParts) (partition int32, offset in
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 9, -1, int32(pageTimeout.Milliseconds()/2)
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: t.name, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}}}
-	resp, err := ask[*kmsg.ProduceResponse](v.cluster, leader, req)
+	resp, err := sendRequest[*kmsg.ProduceResponse](v.cluster, leader, req)
 	if err != nil {
 		return 0, 0, err
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			return partition, p.BaseOffset, denied(p.ErrorCode, p.ErrorMessage, acl.Write, acl.Topic(t.Topic))
+			return partition, p.BaseOffset, responseError(p.ErrorCode, p.ErrorMessage, acl.Write, acl.Topic(t.Topic))
 		}
 	}
 	return 0, 0, protocol.ErrUnknownServerError

@@ -15,10 +15,10 @@ import (
 // maxConnections limits the connections, because they take file descriptors that the logs may need.
 const maxConnections = 32
 
-// connections is a listener that never waits for a free connection slot, because liveness probes would have to wait too. If
+// evictingListener is a listener that never waits for a free connection slot, because liveness probes would have to wait too. If
 // there are too many connections, it closes one that has no request in progress. It picks the client with the most
 // connections, and closes that client's longest idle one.
-type connections struct {
+type evictingListener struct {
 	net.Listener
 
 	mu   sync.Mutex
@@ -27,20 +27,20 @@ type connections struct {
 
 type connection struct {
 	net.Conn
-	of     *connections
+	of     *evictingListener
 	client netip.Addr // the client's address or, for IPv6, its /64 network; see auth.NetworkOf
 
-	// Guarded by connections.mu.
+	// Guarded by evictingListener.mu.
 	requests  int       // number of requests in progress
 	idleSince time.Time // when the connection became idle; valid only while no request is in progress
 }
 
-func limit(l net.Listener) *connections {
-	return &connections{Listener: l, open: map[*connection]struct{}{}}
+func limitConnections(l net.Listener) *evictingListener {
+	return &evictingListener{Listener: l, open: map[*connection]struct{}{}}
 }
 
 // Accept implements net.Listener.
-func (l *connections) Accept() (net.Conn, error) {
+func (l *evictingListener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (l *connections) Accept() (net.Conn, error) {
 
 // surplusLocked returns the connection to close; nil if all have a request in progress. That is rare: at most maxRequests
 // requests run at a time, not counting health probes, and that limit is lower than maxConnections.
-func (l *connections) surplusLocked() (surplus *connection) {
+func (l *evictingListener) surplusLocked() (surplus *connection) {
 	of := map[netip.Addr]int{}
 	for c := range l.open {
 		of[c.client]++
@@ -85,8 +85,8 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
-// begin marks a request as in progress until end is called.
-func (c *connection) begin() (end func()) {
+// beginRequest marks a request as in progress until end is called.
+func (c *connection) beginRequest() (end func()) {
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()
 	c.requests++

@@ -17,10 +17,10 @@ const (
 	maxProfileSeconds = 120
 )
 
-// profiles adds the profiles under the paths that `go tool pprof` knows. It does not use net/http/pprof: that package
+// addProfileRoutes adds the profiles under the paths that `go tool pprof` knows. It does not use net/http/pprof: that package
 // registers itself with Go's default server as soon as it is linked, and it shows the command line, which may contain
 // passwords.
-func profiles(mux *http.ServeMux) {
+func addProfileRoutes(mux *http.ServeMux) {
 	mux.HandleFunc(profilePath+"{$}", func(w http.ResponseWriter, _ *http.Request) {
 		names := []string{"profile?seconds=30", "trace?seconds=5"}
 		for _, p := range pprof.Profiles() {
@@ -30,10 +30,10 @@ func profiles(mux *http.ServeMux) {
 		fmt.Fprintln(w, strings.Join(names, "\n"))
 	})
 	mux.HandleFunc(profilePath+"profile", func(w http.ResponseWriter, r *http.Request) {
-		timed(w, r, 30, func() error { return pprof.StartCPUProfile(w) }, pprof.StopCPUProfile)
+		timedProfile(w, r, 30, func() error { return pprof.StartCPUProfile(w) }, pprof.StopCPUProfile)
 	})
 	mux.HandleFunc(profilePath+"trace", func(w http.ResponseWriter, r *http.Request) {
-		timed(w, r, 1, func() error { return trace.Start(w) }, trace.Stop)
+		timedProfile(w, r, 1, func() error { return trace.Start(w) }, trace.Stop)
 	})
 	mux.HandleFunc(profilePath+"{name}", func(w http.ResponseWriter, r *http.Request) {
 		p := pprof.Lookup(r.PathValue("name"))
@@ -53,8 +53,8 @@ func profiles(mux *http.ServeMux) {
 	})
 }
 
-// timed records a profile for the time that the request asks for, or until the client disconnects.
-func timed(w http.ResponseWriter, r *http.Request, seconds int, start func() error, stop func()) {
+// timedProfile records a profile for the time that the request asks for, or until the client disconnects.
+func timedProfile(w http.ResponseWriter, r *http.Request, seconds int, start func() error, stop func()) {
 	if s := r.URL.Query().Get("seconds"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 || n > maxProfileSeconds {

@@ -29,8 +29,8 @@ const (
 type Broker interface {
 	// Ready reports whether clients are served.
 	Ready() bool
-	// Behind returns how many replicas have not been in sync since the broker was started.
-	Behind() int
+	// ReplicasBehind returns how many replicas have not been in sync since the broker was started.
+	ReplicasBehind() int
 	// Problems returns what is wrong although clients are served, one line for each problem.
 	Problems() []string
 	// WriteMetrics writes the broker's metrics; partitions adds those of each topic and partition.
@@ -93,7 +93,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		logger.Warn("The administration port has no authentication and is open to other machines", "address", s.Address())
 	}
 	go func() {
-		if err := s.server.Serve(limit(listener)); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.server.Serve(limitConnections(listener)); !errors.Is(err, http.ErrServerClosed) {
 			logger.Error("The administration port failed", "err", err)
 		}
 	}()
@@ -118,21 +118,21 @@ func (s *Server) Close() error { return s.server.Close() }
 func Monitoring(version string, b Broker) http.Handler {
 	s := &Server{version: version, started: time.Now()}
 	s.SetBroker(b)
-	return s.monitoring()
+	return s.monitoringRoutes()
 }
 
-func (s *Server) monitoring() *http.ServeMux {
+func (s *Server) monitoringRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/metrics", s.metrics)
+	mux.HandleFunc("/metrics", s.serveMetrics)
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("/readyz", s.ready)
+	mux.HandleFunc("/readyz", s.serveReady)
 	return mux
 }
 
 func (s *Server) routes() http.Handler {
-	mux := s.monitoring()
+	mux := s.monitoringRoutes()
 	mux.HandleFunc("/acls/unused", s.unusedACLs)
-	profiles(mux)
+	addProfileRoutes(mux)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "barnabas "+s.version+"\n\n/metrics\n/metrics?partitions=false\n/livez\n/readyz\n/acls/unused\n/debug/pprof/\n")
 	})
@@ -168,7 +168,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		if c, ok := r.Context().Value(connectionKey{}).(*connection); ok {
-			defer c.begin()()
+			defer c.beginRequest()()
 		}
 		// Probes are never refused for load: the orchestrator kills the process when they fail.
 		if !isProbe(r.URL.Path) {
@@ -228,7 +228,7 @@ func (s *Server) isAddressed(r *http.Request) bool {
 	return err == nil && own != "" && host == own // exact match only: anyone could own the name <hostname>.<domain>
 }
 
-func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	b := s.broker.Load()
 	if b == nil && time.Since(time.Unix(0, s.forming.Load())) < formingPeriod {
 		fmt.Fprintln(w, "ok: waiting for the other controllers of a new cluster")
@@ -238,7 +238,7 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "not serving clients", http.StatusServiceUnavailable)
 		return
 	}
-	if n := (*b).Behind(); n > 0 {
+	if n := (*b).ReplicasBehind(); n > 0 {
 		http.Error(w, fmt.Sprintf("serving clients; replicas that are not in sync yet: %d", n), http.StatusServiceUnavailable)
 		return
 	}
@@ -251,7 +251,7 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	var out exposition.Writer
 	out.Gauge("barnabas_info", "The program's version.")
 	out.Int(1, "version", s.version)

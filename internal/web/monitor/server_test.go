@@ -23,7 +23,7 @@ type fakeBroker struct {
 
 func (b *fakeBroker) Ready() bool { return b.ready.Load() }
 
-func (b *fakeBroker) Behind() int { return int(b.behind.Load()) }
+func (b *fakeBroker) ReplicasBehind() int { return int(b.behind.Load()) }
 
 func (b *fakeBroker) Problems() []string { return []string{"the disk is full"} }
 
@@ -259,7 +259,7 @@ func TestProbesGetThroughWhenConnectionsAreHeld(t *testing.T) {
 
 func TestIdleConnectionOfTheBusiestAddressIsClosed(t *testing.T) {
 	now := time.Now()
-	l := limit(nil)
+	l := limitConnections(nil)
 	add := func(address string, idle time.Duration, requests int) *connection {
 		c := &connection{of: l, client: netip.MustParseAddr(address), idleSince: now.Add(-idle), requests: requests}
 		l.open[c] = struct{}{}

@@ -21,14 +21,14 @@ const (
 
 var schemaTypes = []string{typeJSON, typeProtobuf, typeAvro} // in Confluent's order
 
-// content is a parsed schema of any type.
-type content interface {
+// parsedSchema is a parsed schema of any type.
+type parsedSchema interface {
 	// Text returns the text to store, without insignificant parts such as white space. If normalize is true, elements whose
 	// order does not matter are sorted.
 	Text(normalize bool) string
-	// reads returns the reasons why a reader with this schema cannot read all data written with the schema writer. Both
+	// incompatibilities returns the reasons why a reader with this schema cannot read all data written with the schema writer. Both
 	// schemas must have the same type.
-	reads(writer content) (problems []string, err error)
+	incompatibilities(writer parsedSchema) (problems []string, err error)
 }
 
 type (
@@ -37,21 +37,21 @@ type (
 	protobufContent struct{ *protobuf.Schema }
 )
 
-func (c avroContent) reads(writer content) ([]string, error) {
+func (c avroContent) incompatibilities(writer parsedSchema) ([]string, error) {
 	return c.Reads(writer.(avroContent).Schema)
 }
 
-func (c jsonContent) reads(writer content) ([]string, error) {
+func (c jsonContent) incompatibilities(writer parsedSchema) ([]string, error) {
 	return c.Reads(writer.(jsonContent).Schema)
 }
 
-func (c protobufContent) reads(writer content) ([]string, error) {
+func (c protobufContent) incompatibilities(writer parsedSchema) ([]string, error) {
 	return c.Reads(writer.(protobufContent).Schema)
 }
 
 // parse parses a schema of the given type. It converts a panic into an error, so that a client's schema cannot crash the
 // broker.
-func parse(kind, text string, imports []document.Import) (c content, err error) {
+func parse(kind, text string, imports []document.Import) (c parsedSchema, err error) {
 	defer fault.Recover(&err)
 	switch kind {
 	case typeAvro:
@@ -95,7 +95,7 @@ func plainFormOf(kind, text string, refers bool) (form string, err error) {
 	defer fault.Recover(&err)
 	switch {
 	case kind == typeProtobuf:
-		return protobuf.Form(text)
+		return protobuf.CanonicalForm(text)
 	case kind == typeAvro && !refers:
 		parsed, err := avro.Parse(text)
 		if err != nil {

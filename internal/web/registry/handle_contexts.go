@@ -15,8 +15,8 @@ const (
 	maxContextBytes     = 255
 )
 
-// prefix holds the optional /contexts/NAME at the start of a request path. Clients include it in the registry's URL.
-type prefix struct {
+// contextPrefix holds the optional /contexts/NAME at the start of a request path. Clients include it in the registry's URL.
+type contextPrefix struct {
 	context string // the context for subjects that do not name one
 	isGiven bool
 }
@@ -25,7 +25,7 @@ type prefixKey struct{}
 
 // cutPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the
 // last one applies, because a client may add a prefix to a URL that already has one.
-func cutPrefix(path string) (p prefix, rest string, err error) {
+func cutPrefix(path string) (p contextPrefix, rest string, err error) {
 	for {
 		path = strings.TrimLeft(path, "/")
 		after, ok := strings.CutPrefix(path, "contexts/")
@@ -62,7 +62,7 @@ func invalidContext(label string) *Error {
 func checkSubject(context, given string, needsName bool) error {
 	name := given
 	if strings.HasPrefix(given, contextMark) {
-		context, name = split(given)
+		context, name = splitContext(given)
 	}
 	switch {
 	case name == "" && needsName, name != "" && context == globalContext, name == highestID,
@@ -77,35 +77,35 @@ func isPrintable(text string, maxBytes int) bool {
 	return len(text) <= maxBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// selection returns a filter for the subjects that match the query parameter subjectPrefix. If the request has neither that
+// subjectFilter returns a filter for the subjects that match the query parameter subjectPrefix. If the request has neither that
 // parameter nor a context prefix in its path, the function's argument is used as the subject prefix.
-func (c *call) selection(otherwise string) func(subject string) bool {
+func (c *apiRequest) subjectFilter(otherwise string) func(subject string) bool {
 	given := c.query.Get("subjectPrefix")
 	if !c.query.Has("subjectPrefix") && !c.within.isGiven {
 		given = otherwise
 	}
-	context, beginning := split(qualify(c.within.context, given))
+	context, beginning := splitContext(qualifySubject(c.within.context, given))
 	rest, inAll := strings.CutPrefix(given, anyContext)
 	if inAll {
 		beginning = rest
 	}
 	return func(subject string) bool {
-		own, name := split(subject)
+		own, name := splitContext(subject)
 		return (inAll || own == context) && strings.HasPrefix(name, beginning)
 	}
 }
 
 // listContexts responds with the contexts that contain a subject visible to the caller. A caller that may describe the
 // cluster gets all contexts.
-func (c *call) listContexts() (any, error) {
-	shown, seesAll := map[string]bool{"": true}, c.who.Sees(acl.Describe, acl.Cluster())
+func (c *apiRequest) listContexts() (any, error) {
+	shown, seesAll := map[string]bool{"": true}, c.who.MayQuietly(acl.Describe, acl.Cluster())
 	err := c.view(func(s *State) error {
 		for context := range s.contexts {
 			shown[context] = shown[context] || seesAll && s.hasContext(context)
 		}
 		for subject := range s.subjects {
 			context := contextOf(subject)
-			shown[context] = shown[context] || sees(c.who, subject)
+			shown[context] = shown[context] || mayReadSubject(c.who, subject)
 		}
 		return nil
 	})
@@ -117,17 +117,17 @@ func (c *call) listContexts() (any, error) {
 		}
 	}
 	slices.Sort(labels)
-	return page(c, labels), err
+	return paginate(c, labels), err
 }
 
-func (c *call) deleteContext() (_ any, err error) {
+func (c *apiRequest) deleteContext() (_ any, err error) {
 	if err := checkCluster(c.who); err != nil {
 		return nil, err
 	}
 	if c.subject, err = parseContext(c.PathValue("context")); err != nil {
 		return nil, err
 	}
-	return noContent{}, c.who.Administer(c.resource(), "delete the context", func() error {
+	return noContent{}, c.who.Administer(c.auditResource(), "delete the context", func() error {
 		return c.change(func(s *State) ([]record, error) { return s.deleteContext(c.subject) })
 	})
 }

@@ -19,16 +19,16 @@ type candidate struct {
 	text       string // the text that would be written to the topic
 	references []Reference
 	form       string                    // a digest that is the same for equal schemas; see formOf
-	lacksTopic bool                      // the subject may not use the reserved memory; see call.hasTopic
+	lacksTopic bool                      // the subject may not use the reserved memory; see apiRequest.hasTopic
 	hides      func(subject string) bool // reports whether the caller may not read a subject; nil if it may read all
-	parsed     content
+	parsed     parsedSchema
 	id, number int // the schema id and version number that the client chose for an import; 0 for none
 }
 
-// candidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
+// readCandidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
 // registers a rule, for example, relies on the rule being enforced.
-func (c *call) candidate() (s candidate, err error) {
-	fields, err := c.body()
+func (c *apiRequest) readCandidate() (s candidate, err error) {
+	fields, err := c.readBody()
 	if err != nil {
 		return s, err
 	}
@@ -63,11 +63,11 @@ func (c *call) candidate() (s candidate, err error) {
 	if len(text) > document.MaxTextBytes {
 		return s, errorf(codeSchemaTooLarge, "The schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
 	}
-	imports, err := c.references(&s, fields["references"])
+	imports, err := c.readReferences(&s, fields["references"])
 	if err != nil {
 		return s, err
 	}
-	busy := c.work().do(func() { err = s.read(text, imports, c.flag("normalize")) })
+	busy := c.work().do(func() { err = s.read(text, imports, c.boolParameter("normalize")) })
 	if busy != nil {
 		return s, busy
 	}
@@ -94,15 +94,15 @@ func (s *candidate) read(text string, imports []document.Import, normalize bool)
 	}
 	s.text = s.parsed.Text(normalize)
 	if p, ok := s.parsed.(protobufContent); ok { // reuse the parsed schema; parsing it again would add about half to the time
-		s.form = digestOf(s.kind, p.Form(), resolve(s.context, s.references))
+		s.form = digestOf(s.kind, p.CanonicalForm(), qualifyReferences(s.context, s.references))
 	} else {
-		s.form = formOf(s.kind, s.text, resolve(s.context, s.references))
+		s.form = formOf(s.kind, s.text, qualifyReferences(s.context, s.references))
 	}
 	return nil
 }
 
-// references reads the references of a schema, and returns the schemas that they refer to.
-func (c *call) references(s *candidate, field json.RawMessage) (imports []document.Import, err error) {
+// readReferences reads the references of a schema, and returns the schemas that they refer to.
+func (c *apiRequest) readReferences(s *candidate, field json.RawMessage) (imports []document.Import, err error) {
 	if isEmpty(field) {
 		return nil, nil
 	}
@@ -120,7 +120,7 @@ func (c *call) references(s *candidate, field json.RawMessage) (imports []docume
 	})
 	// Check the permissions only now that c.view has refreshed the State. The check depends on the State, because a caller
 	// may also read a version if a subject that it can read refers to that version.
-	for _, r := range resolve(s.context, s.references) {
+	for _, r := range qualifyReferences(s.context, s.references) {
 		if err := c.checkReadable(r.Subject, r.Version); err != nil {
 			return nil, err
 		}
@@ -129,11 +129,11 @@ func (c *call) references(s *candidate, field json.RawMessage) (imports []docume
 }
 
 // lookUp answers with the version of a subject that has the schema in the body.
-func (c *call) lookUp() (any, error) {
+func (c *apiRequest) lookUp() (any, error) {
 	if err := check(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
-	given, err := c.candidate()
+	given, err := c.readCandidate()
 	if err != nil {
 		return nil, err
 	}
@@ -161,16 +161,16 @@ type idAnswer struct {
 const registerPattern = "POST /subjects/{subject}/versions"
 
 // register makes a schema the newest version of a subject, unless the subject has it already.
-func (c *call) register() (any, error) {
+func (c *apiRequest) register() (any, error) {
 	if err := check(c.who, acl.Write, c.subject); err != nil {
 		return nil, err
 	}
-	given, err := c.candidate()
+	given, err := c.readCandidate()
 	if err != nil {
 		return nil, err
 	}
 	given.lacksTopic = !c.hasTopic()
-	given.hides = func(subject string) bool { return !sees(c.who, subject) }
+	given.hides = func(subject string) bool { return !mayReadSubject(c.who, subject) }
 	if given.id != 0 || given.number != 0 {
 		return idAnswer{given.id}, c.importVersion(given)
 	}
@@ -188,8 +188,8 @@ func (c *call) register() (any, error) {
 		return nil, err
 	}
 	var id int
-	err = c.who.Administer(c.resource(), "register a schema", func() (err error) {
-		defer c.meter.set(c.meter.set(false)) // pause the quota meter; work.do runs it during the comparisons
+	err = c.who.Administer(c.auditResource(), "register a schema", func() (err error) {
+		defer c.meter.set(c.meter.set(false)) // pause the quota meter; workLimiter.do runs it during the comparisons
 		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
 		return err
 	})
@@ -199,7 +199,7 @@ func (c *call) register() (any, error) {
 // importVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
 // all subjects of a context share its ids: a caller could otherwise claim ids that appear in the records of other topics,
 // or the highest possible id.
-func (c *call) importVersion(given candidate) error {
+func (c *apiRequest) importVersion(given candidate) error {
 	if err := c.view(func(s *State) error { return s.checkMode(c.subject, modeImport) }); err != nil {
 		return err
 	}
@@ -209,25 +209,25 @@ func (c *call) importVersion(given candidate) error {
 	if err := checkCluster(c.who); err != nil {
 		return err
 	}
-	return c.who.Administer(c.resource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
+	return c.who.Administer(c.auditResource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
 		return c.change(func(s *State) ([]record, error) { return s.importVersion(c.subject, given) })
 	})
 }
 
 // checkCompatibility answers whether a schema is compatible with one version, or with all versions that the subject's
 // compatibility level covers.
-func (c *call) checkCompatibility() (any, error) {
+func (c *apiRequest) checkCompatibility() (any, error) {
 	if err := check(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
 	number := 0
 	if c.PathValue("version") != "" {
 		var err error
-		if number, err = c.version(); err != nil {
+		if number, err = c.versionInPath(); err != nil {
 			return nil, err
 		}
 	}
-	given, err := c.candidate()
+	given, err := c.readCandidate()
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (c *call) checkCompatibility() (any, error) {
 	err = c.view(func(s *State) error {
 		level, _ = s.Level(c.subject)
 		if number == 0 {
-			with = s.candidates(c.subject)
+			with = s.versionsToCompare(c.subject)
 			return nil
 		}
 		v, err := s.Version(c.subject, number, false)
@@ -250,7 +250,7 @@ func (c *call) checkCompatibility() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	problems, err := c.h.store.incompatible(c.Context(), c.work(), given, level, with)
+	problems, err := c.h.store.checkCompatibility(c.Context(), c.work(), given, level, with)
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +258,7 @@ func (c *call) checkCompatibility() (any, error) {
 		Compatible bool     `json:"is_compatible"`
 		Messages   []string `json:"messages,omitempty"`
 	}{Compatible: len(problems) == 0}
-	if c.flag("verbose") {
+	if c.boolParameter("verbose") {
 		answer.Messages = problems
 	}
 	return answer, nil

@@ -16,15 +16,15 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 )
 
-// checkReadable returns an error unless the caller may read the given version of the subject. [call.find] explains the rule.
-func (c *call) checkReadable(subject string, number int) error {
-	if sees(c.who, subject) {
+// checkReadable returns an error unless the caller may read the given version of the subject. [apiRequest.find] explains the rule.
+func (c *apiRequest) checkReadable(subject string, number int) error {
+	if mayReadSubject(c.who, subject) {
 		return nil
 	}
 	readable := false
 	c.h.store.View(func(s *State) {
 		if v, err := s.Version(subject, number, true); err == nil {
-			readable = s.isUsedBy(v, func(subject string) bool { return sees(c.who, subject) })
+			readable = s.isUsedBy(v, func(subject string) bool { return mayReadSubject(c.who, subject) })
 		}
 	})
 	if readable {
@@ -52,13 +52,13 @@ type schemaAnswer struct {
 }
 
 func answerOf(v *Version) versionAnswer {
-	return versionAnswer{v.Subject, v.Number, v.Schema.ID, v.Schema.answer()}
+	return versionAnswer{v.Subject, v.Number, v.Schema.ID, v.Schema.toResponse()}
 }
 
 // answerWith returns the response with a schema in the format that the request asks for. Python's clients ask for the
 // serialized format of Protobuf schemas, which is a descriptor in base64.
-func (c *call) answerWith(s *Schema) (a schemaAnswer, err error) {
-	a = s.answer()
+func (c *apiRequest) answerWith(s *Schema) (a schemaAnswer, err error) {
+	a = s.toResponse()
 	switch format := c.query.Get("format"); {
 	case format == "" || format == "ignore_extensions" || format == "resolved" && len(s.References) == 0:
 		return a, nil
@@ -81,7 +81,7 @@ func (c *call) answerWith(s *Schema) (a schemaAnswer, err error) {
 	return a, cmp.Or(busy, err)
 }
 
-func (s *Schema) answer() schemaAnswer {
+func (s *Schema) toResponse() schemaAnswer {
 	a := schemaAnswer{Type: s.Type, References: s.References, Metadata: s.Metadata, RuleSet: s.RuleSet, Text: s.Text}
 	if a.Type == typeAvro {
 		a.Type = ""
@@ -90,25 +90,25 @@ func (s *Schema) answer() schemaAnswer {
 }
 
 // wantsDeleted returns whether the request asks for deleted versions, and whether it asks only for those.
-func (c *call) wantsDeleted() (deleted, only bool) {
-	only = c.flag("deletedOnly") || c.flag("deleted_only")
-	return only || c.flag("deleted"), only
+func (c *apiRequest) wantsDeleted() (deleted, only bool) {
+	only = c.boolParameter("deletedOnly") || c.boolParameter("deleted_only")
+	return only || c.boolParameter("deleted"), only
 }
 
-func (c *call) listSubjects() (any, error) {
-	selects := c.selection(anyContext)
+func (c *apiRequest) listSubjects() (any, error) {
+	selects := c.subjectFilter(anyContext)
 	deleted, only := c.wantsDeleted()
 	var names []string
 	err := c.view(func(s *State) error {
 		names = slices.DeleteFunc(s.Subjects(deleted), func(name string) bool {
-			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !sees(c.who, name)
+			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !mayReadSubject(c.who, name)
 		})
 		return nil
 	})
-	return page(c, names), err
+	return paginate(c, names), err
 }
 
-func (c *call) listVersions() (any, error) {
+func (c *apiRequest) listVersions() (any, error) {
 	if err := check(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
@@ -125,21 +125,21 @@ func (c *call) listVersions() (any, error) {
 		}
 		return nil
 	})
-	return page(c, numbers), err
+	return paginate(c, numbers), err
 }
 
 // find returns the version with the number in the path. The caller may read it if it may describe the subject, or another
 // subject whose schema refers to this version, because that schema is unusable without the version.
-func (c *call) find() (v *Version, err error) {
-	number, err := c.version()
+func (c *apiRequest) find() (v *Version, err error) {
+	number, err := c.versionInPath()
 	if err != nil {
 		return nil, err
 	}
 	deleted, _ := c.wantsDeleted()
-	readable := sees(c.who, c.subject)
+	readable := mayReadSubject(c.who, c.subject)
 	err = c.view(func(s *State) error {
 		v, err = s.Version(c.subject, number, deleted)
-		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return sees(c.who, subject) })
+		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return mayReadSubject(c.who, subject) })
 		return err
 	})
 	if !readable { // deny in the same way whether or not the version exists
@@ -150,7 +150,7 @@ func (c *call) find() (v *Version, err error) {
 	return v, err
 }
 
-func (c *call) getVersion() (any, error) {
+func (c *apiRequest) getVersion() (any, error) {
 	v, err := c.find()
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (c *call) getVersion() (any, error) {
 }
 
 // getVersionText answers with the schema alone. A schema is JSON, so the response is the schema's text itself.
-func (c *call) getVersionText() (any, error) {
+func (c *apiRequest) getVersionText() (any, error) {
 	v, err := c.find()
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (s *Schema) raw() any {
 	return json.RawMessage(s.Text)
 }
 
-func (c *call) getReferencedBy() (any, error) {
+func (c *apiRequest) getReferencedBy() (any, error) {
 	v, err := c.find()
 	if err != nil {
 		return nil, err
@@ -184,7 +184,7 @@ func (c *call) getReferencedBy() (any, error) {
 	ids := []int{}
 	c.h.store.View(func(s *State) {
 		for _, by := range s.referencedBy(v, false) {
-			if by.Schema.Context == v.Schema.Context && sees(c.who, by.Subject) { // an id is meaningful only in its own context
+			if by.Schema.Context == v.Schema.Context && mayReadSubject(c.who, by.Subject) { // an id is meaningful only in its own context
 				ids = append(ids, by.Schema.ID)
 			}
 		}
@@ -192,41 +192,41 @@ func (c *call) getReferencedBy() (any, error) {
 	return ids, nil
 }
 
-func (c *call) listSchemas() (any, error) {
-	selects := c.selection("")
+func (c *apiRequest) listSchemas() (any, error) {
+	selects := c.subjectFilter("")
 	deleted, _ := c.wantsDeleted()
 	var list versionList
 	err := c.view(func(s *State) error {
 		for _, name := range s.Subjects(deleted) {
-			if !selects(name) || !sees(c.who, name) {
+			if !selects(name) || !mayReadSubject(c.who, name) {
 				continue
 			}
 			versions := s.Versions(name, deleted)
-			if c.flag("latestOnly") {
+			if c.boolParameter("latestOnly") {
 				versions = versions[len(versions)-1:]
 			}
 			list = append(list, versions...)
 		}
 		return nil
 	})
-	return versionList(page(c, list)), err
+	return versionList(paginate(c, list)), err
 }
 
-// schema returns the schema with the id in the path; see State.readable. The schema of an id never changes, so the topic is
+// schemaInPath returns the schema with the id in the path; see State.readableSchemas. The schema of an id never changes, so the topic is
 // not read if the current State settles the answer. That is the case if the requested context has the id, the caller may see
 // the schema, and no schema in another context could take precedence.
-func (c *call) schema() (*Schema, error) {
+func (c *apiRequest) schemaInPath() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
 	if err != nil {
 		return nil, schemaNotFound()
 	}
 	asked := c.query.Get("subject")
-	subject := qualify(c.within.context, asked)
+	subject := qualifySubject(c.within.context, asked)
 	context, searches := contextOf(subject), asked != "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
 	var found []*Schema
 	var isOwn, isCertain bool
 	look := func(s *State) {
-		found = s.readable(id, subject, searches, func(name string) bool { return sees(c.who, name) })
+		found = s.readableSchemas(id, subject, searches, func(name string) bool { return mayReadSubject(c.who, name) })
 		isOwn = len(found) == 1 && found[0].Context == context
 		isCertain = isOwn && (!searches || found[0].subjects[subject])
 	}
@@ -248,9 +248,9 @@ func (c *call) schema() (*Schema, error) {
 
 // hiddenSchema handles a request for an id that belongs to no subject that the caller may see. It returns an error, unless
 // the ACLs are in dry-run mode.
-func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
+func (c *apiRequest) hiddenSchema(id int, subject string) (found *Schema, err error) {
 	c.h.store.View(func(s *State) {
-		if found = s.space(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
+		if found = s.idSpaceOf(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
 			subject = slices.Min(slices.Collect(maps.Keys(found.subjects)))
 		}
 	})
@@ -264,8 +264,8 @@ func (c *call) hiddenSchema(id int, subject string) (found *Schema, err error) {
 	return found, nil
 }
 
-func (c *call) getSchema() (any, error) {
-	s, err := c.schema()
+func (c *apiRequest) getSchema() (any, error) {
+	s, err := c.schemaInPath()
 	if err != nil {
 		return nil, err
 	}
@@ -273,20 +273,20 @@ func (c *call) getSchema() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Context != contextOf(qualify(c.within.context, c.query.Get("subject"))) {
-		a.References = resolve(s.Context, s.References) // qualify the subjects, or the client would look in the default context
+	if s.Context != contextOf(qualifySubject(c.within.context, c.query.Get("subject"))) {
+		a.References = qualifyReferences(s.Context, s.References) // qualify the subjects, or the client would look in the default context
 	}
-	if c.flag("fetchMaxId") {
-		c.h.store.View(func(state *State) { a.MaxID = state.space(s.Context).maxID })
+	if c.boolParameter("fetchMaxId") {
+		c.h.store.View(func(state *State) { a.MaxID = state.idSpaceOf(s.Context).maxID })
 	}
-	if c.flag("includeSubjects") { // Karapace's REST proxy sets this parameter, and fails without the list
+	if c.boolParameter("includeSubjects") { // Karapace's REST proxy sets this parameter, and fails without the list
 		a.Subjects, err = c.subjectsOf()
 	}
 	return a, err
 }
 
-func (c *call) getSchemaText() (any, error) {
-	s, err := c.schema()
+func (c *apiRequest) getSchemaText() (any, error) {
+	s, err := c.schemaInPath()
 	if err != nil {
 		return nil, err
 	}
@@ -295,15 +295,15 @@ func (c *call) getSchemaText() (any, error) {
 
 // versionsOf returns the versions whose schema has the id given in the request path. It omits subjects that the caller may
 // not see.
-func (c *call) versionsOf() (list []*Version, err error) {
-	found, err := c.schema()
+func (c *apiRequest) versionsOf() (list []*Version, err error) {
+	found, err := c.schemaInPath()
 	if err != nil {
 		return nil, err
 	}
 	deleted, _ := c.wantsDeleted()
 	err = c.view(func(s *State) error {
 		for _, name := range slices.Sorted(maps.Keys(found.subjects)) {
-			if !sees(c.who, name) {
+			if !mayReadSubject(c.who, name) {
 				continue
 			}
 			for _, v := range s.Versions(name, deleted) {
@@ -318,7 +318,7 @@ func (c *call) versionsOf() (list []*Version, err error) {
 }
 
 // subjectsOf returns the subjects of the versions that versionsOf returns.
-func (c *call) subjectsOf() ([]string, error) {
+func (c *apiRequest) subjectsOf() ([]string, error) {
 	versions, err := c.versionsOf()
 	names := []string{}
 	for _, v := range versions {
@@ -327,12 +327,12 @@ func (c *call) subjectsOf() ([]string, error) {
 	return slices.Compact(names), err
 }
 
-func (c *call) getSchemaSubjects() (any, error) {
+func (c *apiRequest) getSchemaSubjects() (any, error) {
 	names, err := c.subjectsOf()
-	return page(c, names), err
+	return paginate(c, names), err
 }
 
-func (c *call) getSchemaVersions() (any, error) {
+func (c *apiRequest) getSchemaVersions() (any, error) {
 	type answer struct {
 		Subject string `json:"subject"`
 		Version int    `json:"version"`
@@ -342,16 +342,16 @@ func (c *call) getSchemaVersions() (any, error) {
 	for _, v := range versions {
 		list = append(list, answer{v.Subject, v.Number})
 	}
-	return page(c, list), err
+	return paginate(c, list), err
 }
 
-func (c *call) deleteSubject() (any, error) {
+func (c *apiRequest) deleteSubject() (any, error) {
 	if err := check(c.who, acl.Delete, c.subject); err != nil {
 		return nil, err
 	}
 	var numbers []int
-	forGood := c.flag("permanent")
-	err := c.who.Administer(c.resource(), deletion(forGood), func() error {
+	forGood := c.boolParameter("permanent")
+	err := c.who.Administer(c.auditResource(), deletion(forGood), func() error {
 		return c.change(func(s *State) (records []record, err error) {
 			numbers, records, err = s.deleteSubject(c.subject, forGood)
 			return records, err
@@ -362,7 +362,7 @@ func (c *call) deleteSubject() (any, error) {
 
 // explainReferences adds to the error of a deletion that subjects which the caller may not read refer to the schema, if that
 // is so. The caller cannot find these subjects, so the log names them for an administrator.
-func (c *call) explainReferences(err error) error {
+func (c *apiRequest) explainReferences(err error) error {
 	const maxLogged = 10
 	refused, ok := errors.AsType[*referencedError](err)
 	if !ok {
@@ -370,14 +370,14 @@ func (c *call) explainReferences(err error) error {
 	}
 	var hidden []string
 	for _, v := range refused.by {
-		if len(hidden) < maxLogged && !sees(c.who, v.Subject) {
+		if len(hidden) < maxLogged && !mayReadSubject(c.who, v.Subject) {
 			hidden = append(hidden, fmt.Sprintf("%s version %d", v.Subject, v.Number))
 		}
 	}
 	if len(hidden) == 0 {
 		return refused.answer
 	}
-	if skipped, ok := c.who.Context.Refusals.Say(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
+	if skipped, ok := c.who.Context.Refusals.Allow(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
 		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
 			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
 	}
@@ -391,17 +391,17 @@ func deletion(forGood bool) string {
 	return "delete"
 }
 
-func (c *call) deleteVersion() (any, error) {
+func (c *apiRequest) deleteVersion() (any, error) {
 	if err := check(c.who, acl.Delete, c.subject); err != nil {
 		return nil, err
 	}
-	number, err := c.version()
+	number, err := c.versionInPath()
 	if err != nil {
 		return nil, err
 	}
-	forGood := c.flag("permanent")
+	forGood := c.boolParameter("permanent")
 	deleted := 0
-	err = c.who.Administer(c.resource(), deletion(forGood)+" version "+c.PathValue("version"), func() error {
+	err = c.who.Administer(c.auditResource(), deletion(forGood)+" version "+c.PathValue("version"), func() error {
 		return c.change(func(s *State) (records []record, err error) {
 			deleted, records, err = s.deleteVersion(c.subject, number, forGood)
 			return records, err

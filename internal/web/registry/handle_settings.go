@@ -12,7 +12,7 @@ type levelAnswer struct {
 	Level Level `json:"compatibilityLevel"`
 }
 
-func (c *call) getLevel() (any, error) {
+func (c *apiRequest) getLevel() (any, error) {
 	if !isContext(c.subject) {
 		if err := check(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
@@ -22,7 +22,7 @@ func (c *call) getLevel() (any, error) {
 	err := c.view(func(s *State) error {
 		own := false
 		level, own = s.Level(c.subject)
-		if c.subject != "" && !own && !c.flag("defaultToGlobal") {
+		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
 			return noSubjectLevel(c.subject)
 		}
 		return nil
@@ -32,8 +32,8 @@ func (c *call) getLevel() (any, error) {
 
 // putLevel sets the compatibility level of a subject or a context. If that level is already in effect, the Write right is
 // enough, because a Node.js client sets the level after it registers a subject's first schema.
-func (c *call) putLevel() (any, error) {
-	fields, err := c.body()
+func (c *apiRequest) putLevel() (any, error) {
+	fields, err := c.readBody()
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (c *call) putLevel() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		err = c.who.Administer(c.resource(), "compatibility="+string(level), func() error {
+		err = c.who.Administer(c.auditResource(), "compatibility="+string(level), func() error {
 			return c.change(func(s *State) ([]record, error) {
 				if now, _ := s.Level(c.subject); now != level && !mayAlter {
 					return nil, errMoved
@@ -80,7 +80,7 @@ func (c *call) putLevel() (any, error) {
 
 // mayPutLevel returns an error unless the caller may set a level. If the result mayAlter is false, the caller may only set
 // the level that is already in effect.
-func (c *call) mayPutLevel(level Level) (mayAlter bool, err error) {
+func (c *apiRequest) mayPutLevel(level Level) (mayAlter bool, err error) {
 	if isContext(c.subject) {
 		return true, checkCluster(c.who)
 	}
@@ -95,19 +95,19 @@ func (c *call) mayPutLevel(level Level) (mayAlter bool, err error) {
 }
 
 // mayAlter returns an error unless the caller may alter the settings of the subject, or of the whole context.
-func (c *call) mayAlter() error {
+func (c *apiRequest) mayAlter() error {
 	if isContext(c.subject) {
 		return checkCluster(c.who)
 	}
 	return check(c.who, acl.Alter, c.subject)
 }
 
-func (c *call) deleteLevel() (any, error) {
+func (c *apiRequest) deleteLevel() (any, error) {
 	if err := c.mayAlter(); err != nil {
 		return nil, err
 	}
 	var before Level
-	err := c.who.Administer(c.resource(), "compatibility=", func() error {
+	err := c.who.Administer(c.auditResource(), "compatibility=", func() error {
 		return c.change(func(s *State) (records []record, err error) {
 			if err := s.checkWritable(c.subject); err != nil {
 				return nil, err
@@ -123,7 +123,7 @@ type modeAnswer struct {
 	Mode string `json:"mode"`
 }
 
-func (c *call) getMode() (any, error) {
+func (c *apiRequest) getMode() (any, error) {
 	if !isContext(c.subject) {
 		if err := check(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
@@ -133,7 +133,7 @@ func (c *call) getMode() (any, error) {
 	err := c.view(func(s *State) error {
 		own := false
 		mode, own = s.Mode(c.subject)
-		if c.subject != "" && !own && !c.flag("defaultToGlobal") {
+		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
 			return noSubjectMode(c.subject)
 		}
 		return nil
@@ -142,11 +142,11 @@ func (c *call) getMode() (any, error) {
 }
 
 // putMode sets the mode of a subject or of a context.
-func (c *call) putMode() (any, error) {
+func (c *apiRequest) putMode() (any, error) {
 	if err := c.mayAlter(); err != nil {
 		return nil, err
 	}
-	fields, err := c.body()
+	fields, err := c.readBody()
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (c *call) putMode() (any, error) {
 }
 
 // deleteMode removes the mode of a subject or of a context, and answers with it.
-func (c *call) deleteMode() (any, error) {
+func (c *apiRequest) deleteMode() (any, error) {
 	if err := c.mayAlter(); err != nil {
 		return nil, err
 	}
@@ -176,10 +176,10 @@ func (c *call) deleteMode() (any, error) {
 	return modeAnswer{before}, c.changeMode("")
 }
 
-func (c *call) changeMode(name string) error {
-	return c.who.Administer(c.resource(), "mode="+name, func() error {
+func (c *apiRequest) changeMode(name string) error {
+	return c.who.Administer(c.auditResource(), "mode="+name, func() error {
 		return c.change(func(s *State) ([]record, error) {
-			if name == modeImport && !c.flag("force") {
+			if name == modeImport && !c.boolParameter("force") {
 				if err := s.checkImportable(c.subject); err != nil {
 					return nil, err
 				}

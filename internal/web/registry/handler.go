@@ -33,7 +33,7 @@ type Handler struct {
 	store  *Store
 	logger *slog.Logger
 	mux    http.ServeMux
-	turns  *auth.Turns // limits concurrent parsing and comparing of schemas; see [work]
+	turns  *auth.FairSemaphore // limits concurrent parsing and comparing of schemas; see [workLimiter]
 
 	failing struct { // limits how often failures of the schemas topic are logged
 		mu   sync.Mutex
@@ -41,63 +41,63 @@ type Handler struct {
 	}
 }
 
-// call is one request.
-type call struct {
+// apiRequest is one request.
+type apiRequest struct {
 	*http.Request
 	h       *Handler
 	who     *request.Caller
 	query   url.Values
-	meter   *meter // measures the request's working time; nil if no request_percentage quota is set
-	within  prefix
+	meter   *workMeter // measures the request's working time; nil if no request_percentage quota is set
+	within  contextPrefix
 	subject string // the subject in the path, qualified with its context; only the context if the path has no subject
 }
 
 // NewHandler returns the API over a store.
 func NewHandler(store *Store, logger *slog.Logger) *Handler {
-	h := &Handler{store: store, logger: logger, turns: auth.NewTurns(maxWorking, maxWaiting)}
-	for pattern, answer := range map[string]func(*call) (any, error){
-		"GET /{$}":           func(*call) (any, error) { return struct{}{}, nil },
-		"GET /schemas/types": func(*call) (any, error) { return schemaTypes, nil },
+	h := &Handler{store: store, logger: logger, turns: auth.NewFairSemaphore(maxWorking, maxWaiting)}
+	for pattern, answer := range map[string]func(*apiRequest) (any, error){
+		"GET /{$}":           func(*apiRequest) (any, error) { return struct{}{}, nil },
+		"GET /schemas/types": func(*apiRequest) (any, error) { return schemaTypes, nil },
 
-		"GET /contexts":              (*call).listContexts,
-		"DELETE /contexts/{context}": (*call).deleteContext,
+		"GET /contexts":              (*apiRequest).listContexts,
+		"DELETE /contexts/{context}": (*apiRequest).deleteContext,
 
-		"GET /subjects":              (*call).listSubjects,
-		"POST /subjects/{subject}":   (*call).lookUp,
-		"DELETE /subjects/{subject}": (*call).deleteSubject,
+		"GET /subjects":              (*apiRequest).listSubjects,
+		"POST /subjects/{subject}":   (*apiRequest).lookUp,
+		"DELETE /subjects/{subject}": (*apiRequest).deleteSubject,
 
-		"GET /subjects/{subject}/versions":                        (*call).listVersions,
-		registerPattern:                                           (*call).register,
-		"GET /subjects/{subject}/versions/{version}":              (*call).getVersion,
-		"GET /subjects/{subject}/versions/{version}/schema":       (*call).getVersionText,
-		"GET /subjects/{subject}/versions/{version}/referencedby": (*call).getReferencedBy,
-		"DELETE /subjects/{subject}/versions/{version}":           (*call).deleteVersion,
+		"GET /subjects/{subject}/versions":                        (*apiRequest).listVersions,
+		registerPattern:                                           (*apiRequest).register,
+		"GET /subjects/{subject}/versions/{version}":              (*apiRequest).getVersion,
+		"GET /subjects/{subject}/versions/{version}/schema":       (*apiRequest).getVersionText,
+		"GET /subjects/{subject}/versions/{version}/referencedby": (*apiRequest).getReferencedBy,
+		"DELETE /subjects/{subject}/versions/{version}":           (*apiRequest).deleteVersion,
 
-		"GET /schemas":                   (*call).listSchemas,
-		"GET /schemas/ids/{id}":          (*call).getSchema,
-		"GET /schemas/ids/{id}/schema":   (*call).getSchemaText,
-		"GET /schemas/ids/{id}/subjects": (*call).getSchemaSubjects,
-		"GET /schemas/ids/{id}/versions": (*call).getSchemaVersions,
+		"GET /schemas":                   (*apiRequest).listSchemas,
+		"GET /schemas/ids/{id}":          (*apiRequest).getSchema,
+		"GET /schemas/ids/{id}/schema":   (*apiRequest).getSchemaText,
+		"GET /schemas/ids/{id}/subjects": (*apiRequest).getSchemaSubjects,
+		"GET /schemas/ids/{id}/versions": (*apiRequest).getSchemaVersions,
 
-		"POST /compatibility/subjects/{subject}/versions":           (*call).checkCompatibility,
-		"POST /compatibility/subjects/{subject}/versions/{version}": (*call).checkCompatibility,
+		"POST /compatibility/subjects/{subject}/versions":           (*apiRequest).checkCompatibility,
+		"POST /compatibility/subjects/{subject}/versions/{version}": (*apiRequest).checkCompatibility,
 
-		"GET /config":              (*call).getLevel,
-		"PUT /config":              (*call).putLevel,
-		"DELETE /config":           (*call).deleteLevel,
-		"GET /config/{subject}":    (*call).getLevel,
-		"PUT /config/{subject}":    (*call).putLevel,
-		"DELETE /config/{subject}": (*call).deleteLevel,
-		"GET /mode":                (*call).getMode,
-		"GET /mode/{subject}":      (*call).getMode,
-		"PUT /mode":                (*call).putMode,
-		"DELETE /mode":             (*call).deleteMode,
-		"PUT /mode/{subject}":      (*call).putMode,
-		"DELETE /mode/{subject}":   (*call).deleteMode,
+		"GET /config":              (*apiRequest).getLevel,
+		"PUT /config":              (*apiRequest).putLevel,
+		"DELETE /config":           (*apiRequest).deleteLevel,
+		"GET /config/{subject}":    (*apiRequest).getLevel,
+		"PUT /config/{subject}":    (*apiRequest).putLevel,
+		"DELETE /config/{subject}": (*apiRequest).deleteLevel,
+		"GET /mode":                (*apiRequest).getMode,
+		"GET /mode/{subject}":      (*apiRequest).getMode,
+		"PUT /mode":                (*apiRequest).putMode,
+		"DELETE /mode":             (*apiRequest).deleteMode,
+		"PUT /mode/{subject}":      (*apiRequest).putMode,
+		"DELETE /mode/{subject}":   (*apiRequest).deleteMode,
 
 		// The newest serializers first ask for the subjects that are associated with a topic. This answer means that
 		// there are none.
-		"GET /associations/": func(*call) (any, error) { return nil, errorf(codeNoAssociation, "No association found.") },
+		"GET /associations/": func(*apiRequest) (any, error) { return nil, errorf(codeNoAssociation, "No association found.") },
 	} {
 		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, answer) })
 	}
@@ -114,7 +114,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sent := r.URL.EscapedPath()
 	within, path, err := cutPrefix(sent)
 	if err != nil {
-		respond(w, nil, h.public(err))
+		respond(w, nil, h.clientError(err))
 		return
 	}
 	if !strings.HasPrefix(path, "/associations/") {
@@ -135,17 +135,17 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mux.ServeHTTP(w, r)
 }
 
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*call) (any, error)) {
-	c := &call{Request: r, h: h, who: web.CallerOf(r), query: r.URL.Query()}
-	c.within, _ = r.Context().Value(prefixKey{}).(prefix)
-	c.subject = qualify(c.within.context, r.PathValue("subject"))
+func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*apiRequest) (any, error)) {
+	c := &apiRequest{Request: r, h: h, who: web.CallerOf(r), query: r.URL.Query()}
+	c.within, _ = r.Context().Value(prefixKey{}).(contextPrefix)
+	c.subject = qualifySubject(c.within.context, r.PathValue("subject"))
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "SchemaRegistry " + r.Method + " " + pattern
 	if err := c.throttle(); err != nil {
-		respond(w, nil, h.public(err))
+		respond(w, nil, h.clientError(err))
 		return
 	}
-	defer c.charge()
+	defer c.chargeQuota()
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
 	c.Request = r.WithContext(ctx)
@@ -157,11 +157,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*cal
 	if err == nil {
 		body, err = answer(c)
 	}
-	respond(w, body, h.public(err))
+	respond(w, body, h.clientError(err))
 }
 
-// public returns the error that the client gets.
-func (h *Handler) public(err error) *Error {
+// clientError returns the error that the client gets.
+func (h *Handler) clientError(err error) *Error {
 	var e *Error
 	switch {
 	case err == nil:
@@ -221,24 +221,26 @@ func (l versionList) writeTo(w io.Writer) {
 	io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
 }
 
-func (c *call) work() work {
-	return work{c.h.turns, c.who.Origin(), c.meter}
+func (c *apiRequest) work() workLimiter {
+	return workLimiter{c.h.turns, c.who.Origin(), c.meter}
 }
 
-// resource names the subject of a change for the audit log.
-func (c *call) resource() string {
+// auditResource names the subject of a change for the audit log.
+func (c *apiRequest) auditResource() string {
 	if isContext(c.subject) {
 		return "Subject:" + c.subject + "*"
 	}
 	return "Subject:" + c.subject
 }
 
-// flag reports whether a parameter is true. It ignores case, because Python clients write True.
-func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(name), "true") }
+// boolParameter reports whether a parameter is true. It ignores case, because Python clients write True.
+func (c *apiRequest) boolParameter(name string) bool {
+	return strings.EqualFold(c.query.Get(name), "true")
+}
 
 // refresh brings the State up to date. Once the State has been loaded, it waits only as long as a leader change should
 // take. The first load has no such limit, because reading a large topic may take longer.
-func (c *call) refresh() error {
+func (c *apiRequest) refresh() error {
 	defer c.meter.set(c.meter.set(false))
 	ctx := c.Context()
 	if c.h.store.IsLoaded() {
@@ -252,7 +254,7 @@ func (c *call) refresh() error {
 // view calls fn with a State that contains everything written before the request. If the topic cannot be read now, it uses
 // the last known State, because most requests are for old schemas, and producers and consumers cannot start without them.
 // An error from fn may then be due to the stale State, so view returns the read error instead.
-func (c *call) view(fn func(*State) error) (err error) {
+func (c *apiRequest) view(fn func(*State) error) (err error) {
 	outdated := c.refresh()
 	if outdated != nil && !c.h.store.IsLoaded() {
 		return outdated
@@ -264,8 +266,8 @@ func (c *call) view(fn func(*State) error) (err error) {
 	return err
 }
 
-// version returns the version number in the path.
-func (c *call) version() (int, error) {
+// versionInPath returns the version number in the path.
+func (c *apiRequest) versionInPath() (int, error) {
 	text := c.PathValue("version")
 	if text == "latest" || text == "-1" {
 		return latest, nil
@@ -277,8 +279,8 @@ func (c *call) version() (int, error) {
 	return n, nil
 }
 
-// page returns the part of a list that the parameters limit and offset select.
-func page[T any](c *call, list []T) []T {
+// paginate returns the part of a list that the parameters limit and offset select.
+func paginate[T any](c *apiRequest, list []T) []T {
 	number := func(name string) int {
 		n, err := strconv.Atoi(c.query.Get(name))
 		if err != nil {
@@ -296,8 +298,8 @@ func page[T any](c *call, list []T) []T {
 	return list
 }
 
-// body reads the body of a request: an object.
-func (c *call) body() (map[string]json.RawMessage, error) {
+// readBody reads the body of a request: an object.
+func (c *apiRequest) readBody() (map[string]json.RawMessage, error) {
 	if t := c.Header.Get("Content-Type"); t != "" {
 		switch kind, _, _ := mime.ParseMediaType(t); kind {
 		case contentType, "application/vnd.schemaregistry+json", "application/json", "application/octet-stream":

@@ -29,20 +29,20 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	defer r.Body.Close()
-	w := &recorder{header: http.Header{}, status: http.StatusOK}
+	w := &responseRecorder{header: http.Header{}, status: http.StatusOK}
 	t.h.ServeHTTP(w, r)
 	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.Buffer), Request: r}, nil
 }
 
-// recorder keeps a response.
-type recorder struct {
+// responseRecorder keeps a response.
+type responseRecorder struct {
 	bytes.Buffer
 	header http.Header
 	status int
 }
 
 // Header implements [http.ResponseWriter].
-func (w *recorder) Header() http.Header { return w.header }
+func (w *responseRecorder) Header() http.Header { return w.header }
 
 // WriteHeader implements [http.ResponseWriter].
-func (w *recorder) WriteHeader(status int) { w.status = status }
+func (w *responseRecorder) WriteHeader(status int) { w.status = status }

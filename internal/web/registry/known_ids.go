@@ -25,7 +25,7 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 	began := time.Now()
 	if last := s.glanced.Load(); (last == nil || began.Sub(*last) > trustedFor) && s.glanced.CompareAndSwap(last, new(began)) {
 		brief, cancel := context.WithTimeout(ctx, glance)
-		s.attempt(brief) // on failure, use the last known State
+		s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
 	if s.removeKnown(subject, ids); len(ids) == 0 {
@@ -45,7 +45,7 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 // never had a schema.
 func (s *Store) removeKnown(subject string, ids map[int32]bool) (isEmpty bool) {
 	s.mu.RLock()
-	versions, isEmpty := s.state.subjects[subject], s.state.space("").maxID == 0
+	versions, isEmpty := s.state.subjects[subject], s.state.idSpaceOf("").maxID == 0
 	s.mu.RUnlock()
 	for _, v := range slices.Backward(versions) {
 		if delete(ids, int32(v.Schema.ID)); len(ids) == 0 {

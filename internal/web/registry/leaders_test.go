@@ -226,7 +226,7 @@ func (c *historyClient) step() {
 		if c.random.IntN(2) == 0 {
 			subject = fmt.Sprintf("common%d-value", c.random.IntN(3))
 		}
-		id, err := c.store.register(c.t.Context(), work{}, subject, parsed(c.t, text))
+		id, err := c.store.register(c.t.Context(), workLimiter{}, subject, parsed(c.t, text))
 		c.history.mu.Lock()
 		defer c.history.mu.Unlock()
 		if have := c.history.texts[id]; err != nil || have != "" && have != text {

@@ -31,17 +31,17 @@ func parseLevel(text string) (Level, bool) {
 
 func (l Level) isTransitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
 
-// problems returns the reasons why the schema next is incompatible with an earlier schema at this level.
-func (l Level) problems(next, earlier content) (all []string, err error) {
+// incompatibilities returns the reasons why the schema next is incompatible with an earlier schema at this level.
+func (l Level) incompatibilities(next, earlier parsedSchema) (all []string, err error) {
 	defer fault.Recover(&err)
 	base := Level(strings.TrimSuffix(string(l), "_TRANSITIVE"))
 	if base == Backward || base == Full {
-		if all, err = next.reads(earlier); err != nil {
+		if all, err = next.incompatibilities(earlier); err != nil {
 			return nil, err
 		}
 	}
 	if base == Forward || base == Full {
-		more, err := earlier.reads(next)
+		more, err := earlier.incompatibilities(next)
 		if err != nil {
 			return nil, err
 		}

@@ -10,15 +10,15 @@ import (
 // quotaClientID is the client id used to look up quotas for requests to the registry.
 const quotaClientID = "barnabas-registry"
 
-// meter measures a request's working time. It excludes the time spent waiting for the topic, for a work slot or for the
+// workMeter measures a request's working time. It excludes the time spent waiting for the topic, for a work slot or for the
 // request body. It is not safe for concurrent use. A nil meter measures nothing.
-type meter struct {
+type workMeter struct {
 	since time.Time // zero while the request waits
 	used  time.Duration
 }
 
 // set starts or pauses the measurement, and returns whether it was running before.
-func (m *meter) set(works bool) (worked bool) {
+func (m *workMeter) set(works bool) (worked bool) {
 	if m == nil {
 		return false
 	}
@@ -38,7 +38,7 @@ func (m *meter) set(works bool) (worked bool) {
 //
 // throttle returns an error if the request is cancelled during the delay. Otherwise a client could skip the delay by
 // closing only its side of the connection, and still read the response.
-func (c *call) throttle() error {
+func (c *apiRequest) throttle() error {
 	if !c.who.Context.Quotas.Limits().Any(quota.Request) {
 		return nil
 	}
@@ -49,12 +49,12 @@ func (c *call) throttle() error {
 			return context.Canceled
 		}
 	}
-	c.meter = &meter{since: time.Now()}
+	c.meter = &workMeter{since: time.Now()}
 	return nil
 }
 
-// charge counts the request's time against the caller's quota.
-func (c *call) charge() {
+// chargeQuota counts the request's time against the caller's quota.
+func (c *apiRequest) chargeQuota() {
 	if c.meter != nil {
 		c.meter.set(false)
 		c.who.UseTime(quotaClientID, c.meter.used)
@@ -62,7 +62,7 @@ func (c *call) charge() {
 }
 
 // change calls Store.change, and charges only the time spent in the function decide to the caller's quota.
-func (c *call) change(decide func(*State) ([]record, error)) error {
+func (c *apiRequest) change(decide func(*State) ([]record, error)) error {
 	defer c.meter.set(c.meter.set(false))
 	return c.h.store.change(c.Context(), func(s *State) ([]record, error) {
 		defer c.meter.set(c.meter.set(true))

@@ -16,15 +16,15 @@ var errMoved = errors.New("the subject has changed")
 // register makes a schema the newest version of a subject and returns its id. For some schemas the compatibility check
 // takes long, so it runs before Store.change, where it does not block other writes. If the subject has changed since the
 // check began, the check is repeated.
-func (s *Store) register(ctx context.Context, w work, subject string, given candidate) (id int, err error) {
+func (s *Store) register(ctx context.Context, w workLimiter, subject string, given candidate) (id int, err error) {
 	for {
 		var level Level
 		var with []*Version
 		s.View(func(s *State) {
 			level, _ = s.Level(subject)
-			with = s.candidates(subject)
+			with = s.versionsToCompare(subject)
 		})
-		problems, err := s.incompatible(ctx, w, given, level, with)
+		problems, err := s.checkCompatibility(ctx, w, given, level, with)
 		if err != nil {
 			return 0, err
 		}
@@ -36,7 +36,7 @@ func (s *Store) register(ctx context.Context, w work, subject string, given cand
 				id = known.Schema.ID
 				return nil, nil
 			}
-			if now, _ := s.Level(subject); now != level || !slices.Equal(with, s.candidates(subject)) {
+			if now, _ := s.Level(subject); now != level || !slices.Equal(with, s.versionsToCompare(subject)) {
 				return nil, errMoved
 			}
 			if len(problems) > 0 {
@@ -51,9 +51,9 @@ func (s *Store) register(ctx context.Context, w work, subject string, given cand
 	}
 }
 
-// incompatible returns the reasons why the schema next is incompatible with the given versions at a compatibility level.
+// checkCompatibility returns the reasons why the schema next is incompatible with the given versions at a compatibility level.
 // The result is empty if it is compatible.
-func (s *Store) incompatible(ctx context.Context, w work, next candidate, level Level, versions []*Version) (problems []string, err error) {
+func (s *Store) checkCompatibility(ctx context.Context, w workLimiter, next candidate, level Level, versions []*Version) (problems []string, err error) {
 	if level == None {
 		return nil, nil
 	}
@@ -85,7 +85,7 @@ func (l Level) compare(next candidate, v *Version, imports []document.Import) (p
 	if err != nil {
 		return nil, errorf(codeInvalidSchema, "Version %d, with which the schema has to be compatible, cannot be read: %s", v.Number, err)
 	}
-	problems, err = l.problems(next.parsed, earlier)
+	problems, err = l.incompatibilities(next.parsed, earlier)
 	if errors.Is(err, document.ErrTooComplex) {
 		return nil, errorf(codeInvalidSchema, "Version %d: %s", v.Number, err)
 	}

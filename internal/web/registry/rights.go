@@ -10,7 +10,7 @@ import (
 // topicOf returns the topic whose ACLs apply to a subject. The subject's context makes no difference. It reports false if
 // there is no such topic; only super users may access that subject.
 func topicOf(c *request.Caller, subject string) (topic string, ok bool) {
-	_, name := split(subject)
+	_, name := splitContext(subject)
 	if topic, ok := namedTopic(name); ok || name == "" {
 		return topic, ok
 	}
@@ -36,17 +36,17 @@ func namedTopic(subject string) (topic string, ok bool) {
 // topics; see reservedFrom. That is true for TOPIC-key and TOPIC-value in the default context if the topic exists, and for
 // the settings of a whole context. For any other subject only super users may use the reserve, because there is no limit on
 // how many such subjects one topic has.
-func (c *call) hasTopic() bool {
+func (c *apiRequest) hasTopic() bool {
 	if topic, ok := namedTopic(c.subject); ok {
 		return c.who.Context.Image().Topic(topic) != nil
 	}
 	return isContext(c.subject) || c.who.IsSuper()
 }
 
-// sees reports whether a caller may read a subject. Lists leave out the subjects that it may not read.
-func sees(c *request.Caller, subject string) bool {
+// mayReadSubject reports whether a caller may read a subject. Lists leave out the subjects that it may not read.
+func mayReadSubject(c *request.Caller, subject string) bool {
 	if topic, ok := topicOf(c, subject); ok {
-		return c.Sees(acl.Describe, acl.Resource{Type: acl.TopicResource, Name: topic})
+		return c.MayQuietly(acl.Describe, acl.Resource{Type: acl.TopicResource, Name: topic})
 	}
 	return c.IsSuper()
 }
@@ -72,7 +72,7 @@ func checkCluster(c *request.Caller) error {
 // checkAddition returns an error if the caller may not add a version, a compatibility level or a mode to the registry,
 // because that would create a context (see checkContext) or its topic has used up its share of memory (see
 // State.checkShare). The permission to change the subject has already been checked.
-func (c *call) checkAddition() error {
+func (c *apiRequest) checkAddition() error {
 	if err := c.checkContext(); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (c *call) checkAddition() error {
 // checkBesideImport protects an import in progress. It returns an error if the context is in IMPORT mode, the subject
 // overrides that with READWRITE, and the caller may not alter the cluster. A new schema would get the next free id, which a
 // schema that has yet to be imported may need.
-func (c *call) checkBesideImport() error {
+func (c *apiRequest) checkBesideImport() error {
 	var own, all string
 	c.h.store.View(func(s *State) {
 		own, _ = s.Mode(c.subject)
@@ -102,7 +102,7 @@ func (c *call) checkBesideImport() error {
 
 // checkContext returns an error if a change of the subject would create its context, and the caller may not alter the
 // cluster. Otherwise a client could escape the compatibility levels and modes that apply to it by creating a new context.
-func (c *call) checkContext() error {
+func (c *apiRequest) checkContext() error {
 	context, exists := contextOf(c.subject), false
 	if context == "" {
 		return nil
@@ -120,5 +120,5 @@ func (c *call) checkContext() error {
 // refusal.
 func mayWrite(c *request.Caller, subject string) bool {
 	topic, ok := topicOf(c, subject)
-	return ok && c.Sees(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic}) || c.IsSuper()
+	return ok && c.MayQuietly(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic}) || c.IsSuper()
 }

@@ -44,9 +44,9 @@ type Version struct {
 type State struct {
 	subjects map[string][]*Version
 	contexts map[string]*idSpace
-	users    map[place]map[place]int // for each version, the versions that refer to it, with reference counts
-	configs  map[string]config       // by subject, or by context
-	modes    map[string]mode         // by subject, or by context
+	users    map[versionKey]map[versionKey]int // for each version, the versions that refer to it, with reference counts
+	configs  map[string]config                 // by subject, or by context
+	modes    map[string]mode                   // by subject, or by context
 
 	// size estimates the memory of all schemas, versions, configs and modes, in bytes. It excludes the schemas in State.gone.
 	size int
@@ -56,12 +56,12 @@ type State struct {
 	gone      []*Schema
 	goneSize  int
 	maxGone   int
-	goneUsers map[place]map[*Schema]bool // for each version, the schemas in gone that refer to it
+	goneUsers map[versionKey]map[*Schema]bool // for each version, the schemas in gone that refer to it
 }
 
 func newState() *State {
-	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[place]map[place]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
-		goneUsers: map[place]map[*Schema]bool{}}
+	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[versionKey]map[versionKey]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
+		goneUsers: map[versionKey]map[*Schema]bool{}}
 }
 
 // entryBytes is the approximate memory of one version, schema, config or mode, not counting its strings.
@@ -71,7 +71,7 @@ const entryBytes = 1 << 10
 const nameBytes = 64
 
 func (s *State) putVersion(v *Version) {
-	s.use(v)
+	s.countVersion(v)
 	versions := s.subjects[v.Subject]
 	i, found := find(versions, v.Number)
 	switch {
@@ -79,7 +79,7 @@ func (s *State) putVersion(v *Version) {
 		next := slices.Clone(versions)
 		next[i] = v
 		s.subjects[v.Subject] = next
-		s.drop(versions[i])
+		s.uncountVersion(versions[i])
 	case i == len(versions):
 		s.subjects[v.Subject] = append(versions, v) // safe: a reader that holds the old slice does not see the new element
 	default:
@@ -95,13 +95,13 @@ func find(versions []*Version, number int) (i int, found bool) {
 func (s *State) removeVersion(subject string, number int) {
 	// Forget the permanently deleted schemas that refer to this version. Its number can be reused for a different schema,
 	// which would change their meaning.
-	for user := range s.goneUsers[place{subject, number}] {
-		s.forget(user)
+	for user := range s.goneUsers[versionKey{subject, number}] {
+		s.removeSchema(user)
 	}
 	var left []*Version
 	for _, v := range s.subjects[subject] {
 		if v.Number == number {
-			s.drop(v)
+			s.uncountVersion(v)
 		} else {
 			left = append(left, v)
 		}
@@ -113,8 +113,8 @@ func (s *State) removeVersion(subject string, number int) {
 	s.subjects[subject] = left
 }
 
-// use updates the reference counts and sizes for a version that is being added.
-func (s *State) use(v *Version) {
+// countVersion updates the reference counts and sizes for a version that is being added.
+func (s *State) countVersion(v *Version) {
 	schema := v.Schema
 	if schema.versions == 0 {
 		if schema.isGone {
@@ -125,12 +125,12 @@ func (s *State) use(v *Version) {
 	schema.versions++
 	s.ownSpace(schema.Context).versions++
 	s.size += v.size
-	for _, r := range resolve(schema.Context, schema.References) {
-		to := place{r.Subject, r.Version}
+	for _, r := range qualifyReferences(schema.Context, schema.References) {
+		to := versionKey{r.Subject, r.Version}
 		if s.users[to] == nil {
-			s.users[to] = map[place]int{}
+			s.users[to] = map[versionKey]int{}
 		}
-		s.users[to][place{v.Subject, v.Number}]++
+		s.users[to][versionKey{v.Subject, v.Number}]++
 	}
 	if !schema.subjects[v.Subject] {
 		schema.subjects[v.Subject] = true
@@ -142,14 +142,14 @@ func (s *State) use(v *Version) {
 // maxGoneBytes limits the memory of schemas whose versions have all been permanently deleted.
 const maxGoneBytes = 16 << 20
 
-// drop undoes State.use for a version that has been removed.
-func (s *State) drop(v *Version) {
+// uncountVersion undoes State.countVersion for a version that has been removed.
+func (s *State) uncountVersion(v *Version) {
 	schema := v.Schema
 	schema.versions--
 	s.ownSpace(schema.Context).versions--
 	s.size -= v.size
-	for _, r := range resolve(schema.Context, schema.References) {
-		to, by := place{r.Subject, r.Version}, place{v.Subject, v.Number}
+	for _, r := range qualifyReferences(schema.Context, schema.References) {
+		to, by := versionKey{r.Subject, r.Version}, versionKey{v.Subject, v.Number}
 		if s.users[to][by]--; s.users[to][by] == 0 {
 			delete(s.users[to], by)
 		}
@@ -160,7 +160,7 @@ func (s *State) drop(v *Version) {
 	if schema.versions > 0 {
 		return
 	}
-	s.ownSpace(schema.Context).retire(schema.ID)
+	s.ownSpace(schema.Context).retireUpTo(schema.ID)
 	s.size -= schema.size
 	s.markGone(schema)
 	for s.goneSize > s.maxGone {
@@ -168,7 +168,7 @@ func (s *State) drop(v *Version) {
 		s.gone = s.gone[1:]
 		if oldest.isGone { // otherwise a new version uses the schema again
 			s.unmarkGone(oldest)
-			s.forget(oldest)
+			s.removeSchema(oldest)
 		}
 	}
 }
@@ -177,8 +177,8 @@ func (s *State) markGone(schema *Schema) {
 	schema.isGone = true
 	s.goneSize += schema.size
 	s.gone = append(s.gone, schema)
-	for _, r := range resolve(schema.Context, schema.References) {
-		to := place{r.Subject, r.Version}
+	for _, r := range qualifyReferences(schema.Context, schema.References) {
+		to := versionKey{r.Subject, r.Version}
 		if s.goneUsers[to] == nil {
 			s.goneUsers[to] = map[*Schema]bool{}
 		}
@@ -190,16 +190,16 @@ func (s *State) markGone(schema *Schema) {
 func (s *State) unmarkGone(schema *Schema) {
 	schema.isGone = false
 	s.goneSize -= schema.size
-	for _, r := range resolve(schema.Context, schema.References) {
-		to := place{r.Subject, r.Version}
+	for _, r := range qualifyReferences(schema.Context, schema.References) {
+		to := versionKey{r.Subject, r.Version}
 		if delete(s.goneUsers[to], schema); len(s.goneUsers[to]) == 0 {
 			delete(s.goneUsers, to)
 		}
 	}
 }
 
-// forget removes a schema from the tables of ids.
-func (s *State) forget(schema *Schema) {
+// removeSchema removes a schema from the tables of ids.
+func (s *State) removeSchema(schema *Schema) {
 	sp := s.ownSpace(schema.Context)
 	if sp.schemas[schema.ID] != schema {
 		return // it is forgotten already, or another registry has reassigned the id

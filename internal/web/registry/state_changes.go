@@ -18,8 +18,8 @@ func (s *State) find(subject, form string, deleted bool) *Version {
 	return nil
 }
 
-// candidates returns the versions that a new one has to be compatible with, the newest first.
-func (s *State) candidates(subject string) []*Version {
+// versionsToCompare returns the versions that a new one has to be compatible with, the newest first.
+func (s *State) versionsToCompare(subject string) []*Version {
 	versions := slices.Clone(s.Versions(subject, false))
 	slices.Reverse(versions)
 	if level, _ := s.Level(subject); !level.isTransitive() && len(versions) > 1 {
@@ -76,7 +76,7 @@ func (s *State) checkShare(isOfTopic func(subject string) bool) error {
 }
 
 // checkRoom returns an error if adding size bytes would exceed the memory limits. If hasTopic is true, the reserved memory
-// may be used; see call.hasTopic.
+// may be used; see apiRequest.hasTopic.
 func (s *State) checkRoom(size int, hasTopic bool) error {
 	switch {
 	case s.size+size > maxTotalBytes:
@@ -90,7 +90,7 @@ func (s *State) checkRoom(size int, hasTopic bool) error {
 // register returns the schema id for a new version of a subject, and the records to write. If the context already contains
 // an equal schema that the subject may share, the new version reuses that schema's id and text.
 func (s *State) register(subject string, given candidate) (id int, records []record, err error) {
-	sp := s.space(contextOf(subject))
+	sp := s.idSpaceOf(contextOf(subject))
 	ids := sp.ids[given.form]
 	if i := slices.IndexFunc(ids, func(id int) bool { return given.mayShare(sp.schemas[id], subject) }); i >= 0 {
 		id = ids[i]
@@ -128,7 +128,7 @@ func (s *State) importVersion(subject string, given candidate) ([]record, error)
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err
 	}
-	sp := s.space(contextOf(subject))
+	sp := s.idSpaceOf(contextOf(subject))
 	switch known := sp.schemas[given.id]; {
 	case known != nil && known.form != given.form:
 		return nil, errorf(codeIDTaken, "The id %d belongs to another schema", given.id)
@@ -164,7 +164,7 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 		return nil, errorf(codeInvalidVersion, "Subject '%s' has reached the highest possible version", subject)
 	}
 	context := contextOf(subject)
-	for _, r := range resolve(context, given.references) {
+	for _, r := range qualifyReferences(context, given.references) {
 		if _, err := s.Version(r.Subject, r.Version, false); err != nil {
 			return nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
 		}
@@ -188,7 +188,7 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 	}
 	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind}
 	size = own
-	if known := s.space(context).schemas[id]; known != nil {
+	if known := s.idSpaceOf(context).schemas[id]; known != nil {
 		value.Schema, value.References = known.Text, known.References
 	} else {
 		size += own + len(given.text)
@@ -199,7 +199,7 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 	if given.kind == typeAvro {
 		value.SchemaType = ""
 	}
-	return append(s.creation(subject), record{key, mustEncode(value)}), nil
+	return append(s.contextRecord(subject), record{key, mustEncode(value)}), nil
 }
 
 // deleteSubject returns the numbers of the versions to delete, and the records that delete them.
@@ -226,7 +226,7 @@ func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, reco
 		numbers = append(numbers, v.Number)
 	}
 	if forGood {
-		return numbers, s.removal(all), nil
+		return numbers, s.deletionRecords(all), nil
 	}
 	records = []record{{mustEncode(subjectKey{"DELETE_SUBJECT", &subject, 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}
 	if c, ok := s.configs[subject]; ok {
@@ -238,8 +238,8 @@ func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, reco
 	return numbers, records, nil
 }
 
-// removal returns the records that delete versions of one subject permanently.
-func (s *State) removal(versions []*Version) (records []record) {
+// deletionRecords returns the records that delete versions of one subject permanently.
+func (s *State) deletionRecords(versions []*Version) (records []record) {
 	removed, retired := map[*Schema]int{}, 0
 	for _, v := range versions {
 		records = append(records, record{key: v.key})
@@ -252,7 +252,7 @@ func (s *State) removal(versions []*Version) (records []record) {
 	}
 	context := versions[0].Schema.Context
 	name := context + highestID
-	return append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, max(retired, s.space(context).maxRetired)})})
+	return append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
 }
 
 // deleteVersion returns the number of the version to delete, and the records that delete it.
@@ -274,7 +274,7 @@ func (s *State) deleteVersion(subject string, number int, forGood bool) (int, []
 		return 0, nil, err
 	}
 	if forGood {
-		return v.Number, s.removal([]*Version{v}), nil
+		return v.Number, s.deletionRecords([]*Version{v}), nil
 	}
 	value := maps.Clone(v.value)
 	value["deleted"], value["schema"] = json.RawMessage("true"), mustEncode(v.Schema.Text)

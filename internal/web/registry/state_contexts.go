@@ -18,8 +18,8 @@ const (
 	globalContext = ":.__GLOBAL:"
 )
 
-// split returns the context of a subject, and its name in the context. The name is "" for a context alone.
-func split(subject string) (context, name string) {
+// splitContext returns the context of a subject, and its name in the context. The name is "" for a context alone.
+func splitContext(subject string) (context, name string) {
 	rest, ok := strings.CutPrefix(subject, contextMark)
 	if !ok {
 		return "", subject
@@ -35,21 +35,21 @@ func split(subject string) (context, name string) {
 }
 
 func contextOf(subject string) string {
-	context, _ := split(subject)
+	context, _ := splitContext(subject)
 	return context
 }
 
 // isContext reports whether a subject stands for a whole context.
 func isContext(subject string) bool {
-	_, name := split(subject)
+	_, name := splitContext(subject)
 	return name == ""
 }
 
-// qualify returns a subject with its context prefix, the form in which the State stores it. The argument context is used
+// qualifySubject returns a subject with its context prefix, the form in which the State stores it. The argument context is used
 // unless the subject names its own.
-func qualify(context, subject string) string {
+func qualifySubject(context, subject string) string {
 	if strings.HasPrefix(subject, contextMark) {
-		context, subject = split(subject)
+		context, subject = splitContext(subject)
 	}
 	return context + subject
 }
@@ -75,15 +75,15 @@ type idSpace struct {
 	key        []byte           // the key of the record that creates the context; nil if there is none
 }
 
-// retire records that any id up to and including the given one may have belonged to a schema that the State no longer
+// retireUpTo records that any id up to and including the given one may have belonged to a schema that the State no longer
 // knows.
-func (sp *idSpace) retire(id int) {
+func (sp *idSpace) retireUpTo(id int) {
 	sp.maxRetired, sp.maxID = max(sp.maxRetired, id), max(sp.maxID, id)
 }
 
-// space returns the idSpace of a context for reading. If there is none, it returns an empty one and does not change the
+// idSpaceOf returns the idSpace of a context for reading. If there is none, it returns an empty one and does not change the
 // State.
-func (s *State) space(context string) *idSpace {
+func (s *State) idSpaceOf(context string) *idSpace {
 	if sp := s.contexts[context]; sp != nil {
 		return sp
 	}
@@ -104,15 +104,15 @@ func (s *State) inheritIDs(earlier *State, isLost bool) {
 	for context, old := range earlier.contexts {
 		sp := s.ownSpace(context)
 		sp.maxID = max(sp.maxID, old.maxID)
-		if sp.retire(old.maxRetired); isLost {
-			sp.retire(old.maxID)
+		if sp.retireUpTo(old.maxRetired); isLost {
+			sp.retireUpTo(old.maxID)
 		}
 	}
 }
 
 // hasContext reports whether a context exists.
 func (s *State) hasContext(context string) bool {
-	sp := s.space(context)
+	sp := s.idSpaceOf(context)
 	return context == "" || sp.key != nil || sp.versions > 0
 }
 
@@ -129,10 +129,10 @@ type (
 	}
 )
 
-// creation returns the record that creates the context of a subject, if the topic lacks it.
-func (s *State) creation(subject string) []record {
+// contextRecord returns the record that creates the context of a subject, if the topic lacks it.
+func (s *State) contextRecord(subject string) []record {
 	context := contextOf(subject)
-	if context == "" || context == globalContext || s.space(context).key != nil {
+	if context == "" || context == globalContext || s.idSpaceOf(context).key != nil {
 		return nil
 	}
 	value := contextValue{"default", labelOf(context)}
@@ -156,7 +156,7 @@ func (s *State) deleteContext(context string) ([]record, error) {
 	if err := s.checkWritable(context); err != nil {
 		return nil, err
 	}
-	switch sp := s.space(context); {
+	switch sp := s.idSpaceOf(context); {
 	case context == "":
 		return nil, errorf(codeNotPermitted, "The default context cannot be deleted")
 	case sp.versions > 0:
@@ -168,12 +168,12 @@ func (s *State) deleteContext(context string) ([]record, error) {
 	}
 }
 
-// readable returns the distinct schemas that an id can refer to and that the caller may read. The caller may read a schema
+// readableSchemas returns the distinct schemas that an id can refer to and that the caller may read. The caller may read a schema
 // if it sees a subject that uses or has used it. The id is looked up in the subject's context. A consumer may not know the
 // context of its records, so if the argument searches is true and the subject has never used the id, subjects of the same
 // name in other contexts are searched too.
-func (s *State) readable(id int, subject string, searches bool, sees func(subject string) bool) (found []*Schema) {
-	own := s.space(contextOf(subject)).schemas[id]
+func (s *State) readableSchemas(id int, subject string, searches bool, sees func(subject string) bool) (found []*Schema) {
+	own := s.idSpaceOf(contextOf(subject)).schemas[id]
 	if own != nil && own.isSeen(subject, sees) {
 		found = append(found, own)
 	}

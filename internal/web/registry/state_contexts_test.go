@@ -64,7 +64,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 				continue
 			}
 			name := fmt.Sprint(context, id)
-			if before, ok := meant[name]; ok && before != given.text || s.space(context).schemas[id].Text != given.text {
+			if before, ok := meant[name]; ok && before != given.text || s.idSpaceOf(context).schemas[id].Text != given.text {
 				t.Fatalf("seed %d: the id %s was %s, and is given to %s", seed, name, before, given.text)
 			}
 			meant[name] = given.text
@@ -96,7 +96,7 @@ func TestIDGivenAgainWithTheSameTextHasItsNewReferences(t *testing.T) {
 	s, key := newState(), []byte(`{"keytype":"SCHEMA","subject":"t","version":1,"magic":1}`)
 	const value = `{"subject":"t","version":1,"id":1,"schema":"[\"N\"]","references":[{"name":"N","subject":"n","version":%d}]}`
 	do(t, s, []record{{key, fmt.Appendf(nil, value, 1)}, {key: key}, {key, fmt.Appendf(nil, value, 2)}}, nil)
-	if got := s.space("").schemas[1].References; got[0].Version != 2 {
+	if got := s.idSpaceOf("").schemas[1].References; got[0].Version != 2 {
 		t.Errorf("the references are %v", got)
 	}
 }

@@ -94,8 +94,8 @@ func (s *State) apply(key, value []byte) error {
 		if err := json.Unmarshal(value, &v); err != nil {
 			return err
 		}
-		if context, name := split(subject); name == highestID {
-			s.ownSpace(context).retire(v.Version)
+		if context, name := splitContext(subject); name == highestID {
+			s.ownSpace(context).retireUpTo(v.Version)
 			return nil
 		}
 		s.deleteUpTo(subject, v.Version)
@@ -125,14 +125,14 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	sp := s.ownSpace(context)
 	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema || schema.Type != cmp.Or(v.SchemaType, typeAvro) ||
-		!slices.Equal(resolve(context, schema.References), resolve(context, v.References)) {
+		!slices.Equal(qualifyReferences(context, schema.References), qualifyReferences(context, v.References)) {
 		if schema != nil { // another registry has reassigned the id
-			s.forget(schema)
+			s.removeSchema(schema)
 		}
 		schema = &Schema{Context: context, ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
-			Metadata: given(raw["metadata"]), RuleSet: given(raw["ruleSet"]), subjects: map[string]bool{}}
+			Metadata: nilIfNull(raw["metadata"]), RuleSet: nilIfNull(raw["ruleSet"]), subjects: map[string]bool{}}
 		if schema.Metadata == nil && schema.RuleSet == nil {
-			schema.form = formOf(schema.Type, schema.Text, resolve(context, schema.References))
+			schema.form = formOf(schema.Type, schema.Text, qualifyReferences(context, schema.References))
 		}
 		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
 		sp.schemas[v.ID] = schema
@@ -151,8 +151,8 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	return nil
 }
 
-// given returns value, or nil if value is JSON null.
-func given(value json.RawMessage) json.RawMessage {
+// nilIfNull returns value, or nil if value is JSON null.
+func nilIfNull(value json.RawMessage) json.RawMessage {
 	if string(value) == "null" {
 		return nil
 	}

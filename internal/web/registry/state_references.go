@@ -15,17 +15,17 @@ type Reference struct {
 	Version int    `json:"version"`
 }
 
-// resolve returns a copy of the references in which each subject is qualified with the given context; see qualify. It
+// qualifyReferences returns a copy of the references in which each subject is qualified with the given context; see qualifySubject. It
 // returns nil if there are none.
-func resolve(context string, references []Reference) (resolved []Reference) {
+func qualifyReferences(context string, references []Reference) (resolved []Reference) {
 	for _, r := range references {
-		resolved = append(resolved, Reference{r.Name, qualify(context, r.Subject), r.Version})
+		resolved = append(resolved, Reference{r.Name, qualifySubject(context, r.Subject), r.Version})
 	}
 	return resolved
 }
 
-// place identifies a version by subject and version number.
-type place struct {
+// versionKey identifies a version by subject and version number.
+type versionKey struct {
 	subject string
 	number  int
 }
@@ -51,14 +51,14 @@ func (s *State) imports(context string, references []Reference) (list []document
 			if size += len(v.Schema.Text); size > document.MaxTextBytes || len(seen) > maxImports {
 				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.MaxTextBytes, maxImports)
 			}
-			if err := add(resolve(v.Schema.Context, v.Schema.References)); err != nil {
+			if err := add(qualifyReferences(v.Schema.Context, v.Schema.References)); err != nil {
 				return err
 			}
 			list = append(list, document.Import{Name: r.Name, Text: v.Schema.Text})
 		}
 		return nil
 	}
-	return list, add(resolve(context, references))
+	return list, add(qualifyReferences(context, references))
 }
 
 // maxImports limits how many other schemas one schema may depend on.
@@ -66,7 +66,7 @@ const maxImports = 200
 
 // referencedBy returns the versions whose schemas refer to a version, including deleted ones if deleted is true.
 func (s *State) referencedBy(v *Version, deleted bool) (by []*Version) {
-	for user := range s.users[place{v.Subject, v.Number}] {
+	for user := range s.users[versionKey{v.Subject, v.Number}] {
 		if other, err := s.Version(user.subject, user.number, deleted); err == nil {
 			by = append(by, other)
 		}

@@ -156,7 +156,7 @@ func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
 	if name == "" {
 		return []record{{key: m.key}}, nil
 	}
-	return append(s.creation(subject), record{m.key, mustEncode(struct {
+	return append(s.contextRecord(subject), record{m.key, mustEncode(struct {
 		Mode string `json:"mode"`
 	}{name})}), nil
 }
@@ -180,7 +180,7 @@ func (s *State) setLevel(subject string, level Level, hasTopic bool) ([]record, 
 		key, value = mustEncode(keyOf("CONFIG", subject)), map[string]json.RawMessage{}
 	}
 	value["compatibilityLevel"] = mustEncode(level)
-	return append(s.creation(subject), record{key, mustEncode(value)}), nil
+	return append(s.contextRecord(subject), record{key, mustEncode(value)}), nil
 }
 
 // keyOf returns the key of a setting of a subject, or of the global one if subject is "".

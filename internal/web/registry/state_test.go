@@ -51,12 +51,12 @@ func TestDeletedSchemasGiveTheirSpaceBack(t *testing.T) {
 			t.Fatalf("id %d, want %d", id, i+2)
 		}
 		deleteForGood(t, s, "t-value")
-		if s.space("").schemas[i+2] == nil {
+		if s.idSpaceOf("").schemas[i+2] == nil {
 			t.Error("a schema whose records may still be there is gone at once")
 		}
 	}
-	if s.size != before || s.goneSize > s.maxGone || len(s.space("").schemas) > 20 || len(s.space("").ids) != len(s.space("").schemas) || len(s.gone) != len(s.space("").schemas)-1 {
-		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms", s.size, before, s.goneSize, len(s.gone), len(s.space("").schemas), len(s.space("").ids))
+	if s.size != before || s.goneSize > s.maxGone || len(s.idSpaceOf("").schemas) > 20 || len(s.idSpaceOf("").ids) != len(s.idSpaceOf("").schemas) || len(s.gone) != len(s.idSpaceOf("").schemas)-1 {
+		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms", s.size, before, s.goneSize, len(s.gone), len(s.idSpaceOf("").schemas), len(s.idSpaceOf("").ids))
 	}
 	// A schema that comes back has its old id, and counts again.
 	text := s.gone[0].Text

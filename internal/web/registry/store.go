@@ -115,7 +115,7 @@ func take(ctx context.Context, lock chan struct{}) error {
 // after errors until ctx ends, because errors are usual while the partition's leader changes.
 func (s *Store) Refresh(ctx context.Context) error {
 	for {
-		err := s.attempt(ctx)
+		err := s.readToEnd(ctx)
 		if err == nil || isFinal(err) {
 			return err
 		}
@@ -125,9 +125,9 @@ func (s *Store) Refresh(ctx context.Context) error {
 	}
 }
 
-// attempt reads the topic to its end. If another goroutine starts and finishes such a read while this call waits for the
+// readToEnd reads the topic to its end. If another goroutine starts and finishes such a read while this call waits for the
 // lock, attempt returns that result instead of reading again.
-func (s *Store) attempt(ctx context.Context) error {
+func (s *Store) readToEnd(ctx context.Context) error {
 	before := s.begun.Load()
 	if err := take(ctx, s.turn); err != nil {
 		return err
@@ -184,7 +184,7 @@ func (s *Store) readOn(ctx context.Context) error {
 	}
 	switch {
 	case topic != s.topic:
-		s.restart(topic, false)
+		s.scheduleReread(topic, false)
 	case end < s.next:
 		if s.behind.IsZero() {
 			s.behind = time.Now()
@@ -193,10 +193,10 @@ func (s *Store) readOn(ctx context.Context) error {
 			return errBehind
 		}
 		s.logger.Error("records of the schemas topic are lost; the schemas in them are gone", "offset", end, "nextOffset", s.next)
-		s.restart(topic, true) // clients may have written records with the lost ids
+		s.scheduleReread(topic, true) // clients may have written records with the lost ids
 	case s.next > 0 && time.Since(s.fresh) > max(s.log.DeleteRetention()/2, minReread):
 		// The topic has not been read for a long time. Compaction may have removed tombstones that the State has not seen.
-		s.restart(topic, false)
+		s.scheduleReread(topic, false)
 	}
 	s.behind = time.Time{}
 	for s.next < end {
@@ -242,9 +242,9 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// restart arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached.
+// scheduleReread arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached.
 // isLost means that the topic has lost records; see State.inheritIDs.
-func (s *Store) restart(topic protocol.UUID, isLost bool) {
+func (s *Store) scheduleReread(topic protocol.UUID, isLost bool) {
 	next := newState()
 	for _, earlier := range []*State{s.state, s.loading} {
 		if earlier != nil && topic == s.topic {
@@ -356,10 +356,10 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 		return err
 	}
 	defer func() { <-s.writing }()
-	var sent sent
+	var sent sentBatches
 	var failed error
 	for {
-		w, over, err := s.begin(ctx, decide, &sent)
+		w, over, err := s.prepareBatch(ctx, decide, &sent)
 		if over || isFinal(err) {
 			return err
 		}
@@ -381,19 +381,19 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 	}
 }
 
-// sent tracks the batches that one call of Store.change has sent to the leader.
-type sent struct {
+// sentBatches tracks the batches that one call of Store.change has sent to the leader.
+type sentBatches struct {
 	change, fence *write // the most recent batch of each kind; nil if none
 	refused       int    // how many batches in a row were not appended, with nothing new in the topic
 	read          int64  // offset up to which the topic was read
 }
 
-// mostRefused is how many batches in a row may be refused before Store.fence starts a new producer epoch.
+// mostRefused is how many batches in a row may be refused before Store.fencingBatch starts a new producer epoch.
 const mostRefused = 3
 
-// begin reads the topic, calls decide with the newest State, and returns the batch to write. The result over is true if no
+// prepareBatch reads the topic, calls decide with the newest State, and returns the batch to write. The result over is true if no
 // further attempt is needed: decide returned an error or no records, or a batch sent earlier has appeared in the topic.
-func (s *Store) begin(ctx context.Context, decide func(*State) ([]record, error), sent *sent) (w *write, over bool, err error) {
+func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record, error), sent *sentBatches) (w *write, over bool, err error) {
 	if err := take(ctx, s.turn); err != nil {
 		return nil, false, err
 	}
@@ -415,7 +415,7 @@ func (s *Store) begin(ctx context.Context, decide func(*State) ([]record, error)
 		return nil, false, err
 	}
 	if sent.refused > mostRefused {
-		w, err = s.fence(sent.refused - mostRefused)
+		w, err = s.fencingBatch(sent.refused - mostRefused)
 		sent.fence = w
 		return w, err != nil, err
 	}
@@ -434,12 +434,12 @@ func (s *Store) decide(decide func(*State) ([]record, error)) ([]record, error) 
 	return decide(s.state)
 }
 
-// fence returns a no-op batch with a new producer epoch, in which sequence numbers restart at 0. It is needed when the
+// fencingBatch returns a no-op batch with a new producer epoch, in which sequence numbers restart at 0. It is needed when the
 // leader keeps refusing the sequence number that follows the last one in the topic. That happens if the leader has a batch
 // that is not replicated yet, or remembers a batch that is no longer in the topic. A batch with a new epoch is appended
 // regardless of what precedes it. It must therefore not carry the change itself, which might conflict with an earlier batch
 // that this broker has not read.
-func (s *Store) fence(attempt int) (*write, error) {
+func (s *Store) fencingBatch(attempt int) (*write, error) {
 	epoch := int(s.producer.Epoch) + 1<<min(attempt-1, 15) // the leader may remember a later epoch
 	return newWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{"NOOP", nil, 0})})
 }

@@ -143,7 +143,7 @@ func TestBrokersNeverGiveOneIDTwice(t *testing.T) {
 		s := newTestStore(topic)
 		wg.Go(func() {
 			for _, n := range order {
-				id, err := s.register(t.Context(), work{}, fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))))
+				id, err := s.register(t.Context(), workLimiter{}, fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))))
 				if err != nil {
 					t.Errorf("seed %d: broker %d, schema %d: %v", seed, b, n, err)
 				}
@@ -169,8 +169,8 @@ func TestBrokersNeverGiveOneIDTwice(t *testing.T) {
 				t.Errorf("seed %d: schema %d is %+v after a restart, not %d", seed, n, found, ids[0][n])
 			}
 		}
-		if s.space("").maxID != schemas {
-			t.Errorf("seed %d: the highest id is %d", seed, s.space("").maxID)
+		if s.idSpaceOf("").maxID != schemas {
+			t.Errorf("seed %d: the highest id is %d", seed, s.idSpaceOf("").maxID)
 		}
 	})
 }
@@ -187,7 +187,7 @@ func TestWritesGoOnWhereTheLeaderRemembersAnotherSequence(t *testing.T) {
 		last.ProducerID = producerID
 		s := newTestStore(&fakeTopic{newest: []protocol.RecordBatch{last}})
 		for i, text := range []string{`"int"`, `"long"`} {
-			if id, err := s.register(t.Context(), work{}, "t-value", parsed(t, text)); id != i+1 || err != nil {
+			if id, err := s.register(t.Context(), workLimiter{}, "t-value", parsed(t, text)); id != i+1 || err != nil {
 				t.Errorf("%s: id %d, %v", name, id, err)
 			}
 			if err := s.change(t.Context(), func(*State) ([]record, error) {
@@ -201,7 +201,7 @@ func TestWritesGoOnWhereTheLeaderRemembersAnotherSequence(t *testing.T) {
 
 func mustRegister(t testing.TB, s *Store, subject, text string, want int) {
 	t.Helper()
-	if id, err := s.register(t.Context(), work{}, subject, parsed(t, text)); id != want || err != nil {
+	if id, err := s.register(t.Context(), workLimiter{}, subject, parsed(t, text)); id != want || err != nil {
 		t.Errorf("%s: id %d, %v, want %d", subject, id, err, want)
 	}
 }
@@ -371,7 +371,7 @@ func TestWaitingRequestsShareOneAttempt(t *testing.T) {
 		s.turn <- struct{}{}
 		for range 50 {
 			go func() {
-				if err := s.attempt(t.Context()); err == nil {
+				if err := s.readToEnd(t.Context()); err == nil {
 					t.Error("no error")
 				}
 			}()
@@ -393,7 +393,7 @@ func TestKnownSchemasAreServedWithoutTheTopic(t *testing.T) {
 		view := func(subject string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			c := &call{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), h: &Handler{store: s}}
+			c := &apiRequest{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), h: &Handler{store: s}}
 			return c.view(func(s *State) error {
 				_, err := s.Version(subject, latest, false)
 				return err
@@ -418,7 +418,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 	topic := &fakeTopic{}
 	s := newTestStore(topic)
 	for i, text := range []string{`"int"`, `"long"`} {
-		if id, err := s.register(t.Context(), work{}, fmt.Sprintf("t%d-value", i), parsed(t, text)); id != i+1 || err != nil {
+		if id, err := s.register(t.Context(), workLimiter{}, fmt.Sprintf("t%d-value", i), parsed(t, text)); id != i+1 || err != nil {
 			t.Fatalf("id %d, %v", id, err)
 		}
 	}

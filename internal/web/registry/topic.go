@@ -26,14 +26,14 @@ const (
 // Topic implements [Log] for a broker. It reads and writes through the partition's leader, which may be this broker.
 type Topic struct {
 	*request.Context
-	Peers       *brokerclient.Peers
+	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates the topic if it does not exist
 
-	reads, appends connection
+	reads, appends leaderConn
 }
 
-// connection is a connection to the partition's leader, if that is another broker.
-type connection struct {
+// leaderConn is a connection to the partition's leader, if that is another broker.
+type leaderConn struct {
 	conn   *brokerclient.Connection // nil if there is none
 	leader int32
 }
@@ -47,7 +47,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	if len(topic.Partitions) != 1 {
 		return id, 0, errorf(codeStoreFailed, "The topic %s has %d partitions; the registry needs exactly one", TopicName, len(topic.Partitions))
 	}
-	local, err := t.local()
+	local, err := t.localLog()
 	if local != nil {
 		if !t.Replicas.Get(TopicName, 0).IsCaughtUp() {
 			return id, 0, protocol.ErrOffsetNotAvailable // this broker has just become leader; its high watermark may be stale
@@ -62,7 +62,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Timestamp, p.CurrentLeaderEpoch = log.TimestampLatest, -1
 	r.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: TopicName, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	response, err := t.ask(ctx, &t.reads, r)
+	response, err := t.askLeader(ctx, &t.reads, r)
 	if err != nil {
 		return id, 0, err
 	}
@@ -89,8 +89,8 @@ func errorOf(code int16) error {
 	return protocol.ErrorCode(code)
 }
 
-// local returns the partition's log if this broker leads it. It returns nil without an error if another broker does.
-func (t *Topic) local() (*log.Log, error) {
+// localLog returns the partition's log if this broker leads it. It returns nil without an error if another broker does.
+func (t *Topic) localLog() (*log.Log, error) {
 	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
 	switch {
 	case p == nil:
@@ -108,8 +108,8 @@ func (t *Topic) local() (*log.Log, error) {
 	return l, err
 }
 
-// ask sends a request to the partition's leader, over a new connection if the old one fails.
-func (t *Topic) ask(ctx context.Context, c *connection, r kmsg.Request) (kmsg.Response, error) {
+// askLeader sends a request to the partition's leader, over a new connection if the old one fails.
+func (t *Topic) askLeader(ctx context.Context, c *leaderConn, r kmsg.Request) (kmsg.Response, error) {
 	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
 	if p == nil || p.Leader < 0 {
 		return nil, protocol.ErrLeaderNotAvailable
@@ -137,7 +137,7 @@ func (t *Topic) ask(ctx context.Context, c *connection, r kmsg.Request) (kmsg.Re
 	return response, err
 }
 
-func (c *connection) close() {
+func (c *leaderConn) close() {
 	if c.conn != nil {
 		c.conn.Close()
 		c.conn = nil
@@ -152,7 +152,7 @@ func (t *Topic) Close() {
 
 // Read implements Log.
 func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64, err error) {
-	local, err := t.local()
+	local, err := t.localLog()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -170,7 +170,7 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = from, readBytes, -1, -1
 	r.Topics = []kmsg.FetchRequestTopic{{Topic: TopicName, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	response, err := t.ask(ctx, &t.reads, r)
+	response, err := t.askLeader(ctx, &t.reads, r)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -210,7 +210,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 	if c := t.settings(); c.Delete || !c.Compact {
 		return errorf(codeStoreFailed, "The topic %s would lose schemas: it needs cleanup.policy=compact", TopicName)
 	}
-	local, err := t.local()
+	local, err := t.localLog()
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version, r.Acks, r.TimeoutMillis = 9, -1, appendTimeoutMs
 	r.Topics = []kmsg.ProduceRequestTopic{{Topic: TopicName, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-	response, err := t.ask(ctx, &t.appends, r)
+	response, err := t.askLeader(ctx, &t.appends, r)
 	if err != nil {
 		return err
 	}

@@ -13,21 +13,21 @@ const (
 	maxWaiting = 64 // waiting requests per caller
 )
 
-// work runs costly functions for one client, each after waiting for one of the maxWorking slots. The zero value runs them
+// workLimiter runs costly functions for one client, each after waiting for one of the maxWorking slots. The zero value runs them
 // at once.
-type work struct {
-	turns *auth.Turns
+type workLimiter struct {
+	turns *auth.FairSemaphore
 	from  auth.Origin
-	meter *meter
+	meter *workMeter
 }
 
-func (w work) do(fn func()) error {
+func (w workLimiter) do(fn func()) error {
 	defer w.meter.set(w.meter.set(false))
 	if w.turns != nil {
-		if !w.turns.Take(w.from) {
+		if !w.turns.Acquire(w.from) {
 			return errorf(http.StatusServiceUnavailable, "Too many pending schema comparisons of this user")
 		}
-		defer w.turns.Give()
+		defer w.turns.Release()
 	}
 	w.meter.set(true)
 	fn()

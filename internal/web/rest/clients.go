@@ -28,22 +28,22 @@ const (
 	maxDialing = 4
 )
 
-// identity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
-type identity struct {
+// callerIdentity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
+type callerIdentity struct {
 	principal auth.Principal
 	host      netip.Addr
 	listener  string
 }
 
-func identityOf(who *request.Caller) identity {
-	return identity{who.Principal, who.Host, who.Listener}
+func identityOf(who *request.Caller) callerIdentity {
+	return callerIdentity{who.Principal, who.Host, who.Listener}
 }
 
-// clients holds one Kafka client for each recent caller.
-type clients struct {
+// clientCache holds one Kafka client for each recent caller.
+type clientCache struct {
 	mu     sync.Mutex
-	of     map[identity]*client
-	places limit.Places[auth.Origin] // counts the clients by request.Caller.Origin
+	of     map[callerIdentity]*client
+	places limit.FairShare[auth.Origin] // counts the clients by request.Caller.Origin
 	closed bool
 }
 
@@ -55,8 +55,8 @@ type client struct {
 	used   time.Time // when the last request finished with it
 }
 
-func (c *clients) init() {
-	c.of, c.places.Most = map[identity]*client{}, maxClients
+func (c *clientCache) init() {
+	c.of, c.places.Max = map[callerIdentity]*client{}, maxClients
 }
 
 // options returns the options that all Kafka clients of a caller share, followed by the extra ones given.
@@ -76,7 +76,7 @@ func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 }
 
 // client returns the caller's Kafka client, and a function to call when the request has finished using it.
-func (c *call) client() (cl *kgo.Client, done func(), err error) {
+func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
 	all, id := &c.h.clients, identityOf(c.who)
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *call) client() (cl *kgo.Client, done func(), err error) {
 
 // closeIdle runs before a client is created for an origin. It closes the clients that have been unused for longer than
 // idleClient, and unused clients of that origin for as long as it has no room. The caller holds the lock.
-func (c *clients) closeIdle(origin auth.Origin) {
+func (c *clientCache) closeIdle(origin auth.Origin) {
 	for id, cl := range c.of {
 		isInTheWay := cl.origin == origin && !c.places.HasRoom(origin, 1)
 		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
@@ -118,13 +118,13 @@ func (c *clients) closeIdle(origin auth.Origin) {
 	}
 }
 
-func (c *clients) remove(id identity) {
+func (c *clientCache) remove(id callerIdentity) {
 	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
 	c.places.Add(c.of[id].origin, -1)
 	delete(c.of, id)
 }
 
-func (c *clients) closeAll() {
+func (c *clientCache) closeAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

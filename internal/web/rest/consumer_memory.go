@@ -19,21 +19,21 @@ const (
 	sharedMemory = 256 << 20
 )
 
-// memory counts the bytes of records that all instances hold.
-type memory struct {
-	mu     sync.Mutex                // guards the accounts too
-	shared limit.Places[auth.Origin] // bytes in use by request.Caller.Origin
+// memoryBudget counts the bytes of records that all instances hold.
+type memoryBudget struct {
+	mu     sync.Mutex                   // guards the accounts too
+	shared limit.FairShare[auth.Origin] // bytes in use by request.Caller.Origin
 }
 
-// account tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
+// memoryAccount tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
 // the records of its last fetch, and the instance holds those of its last poll. A record keeps its whole batch and the
 // fetch response alive, so their full size is counted.
 //
 // If there is no memory to decompress a batch, it is left for a later fetch. Uncompressed batches cannot be refused in this
 // way, and if records that the client has already read were dropped, the consumer could skip them. So if those exceed the
 // limit, the instance is closed, and its group resumes at the committed offsets.
-type account struct {
-	all   *memory
+type memoryAccount struct {
+	all   *memoryBudget
 	owner auth.Origin
 	end   func() // ends the instance; it is called at most once, in a goroutine of its own
 
@@ -52,8 +52,8 @@ type account struct {
 	records []kgo.Record // the records of the current batch
 }
 
-// take counts n more bytes of the fetch if there is room for them. A negative n gives bytes back.
-func (a *account) take(n int) bool {
+// tryCharge counts n more bytes of the fetch if there is room for them. A negative n gives bytes back.
+func (a *memoryAccount) tryCharge(n int) bool {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	if !a.hasRoomLocked(n) {
@@ -64,9 +64,9 @@ func (a *account) take(n int) bool {
 	return true
 }
 
-// keep charges n more bytes to the current fetch. Unlike take it cannot refuse, because the Kafka client allocates them
+// chargeFetch charges n more bytes to the current fetch. Unlike take it cannot refuse, because the Kafka client allocates them
 // regardless. If there is no room for them, it closes the instance.
-func (a *account) keep(n int) {
+func (a *memoryAccount) chargeFetch(n int) {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	if !a.hasRoomLocked(n) && !a.isOver && !a.closed {
@@ -78,11 +78,11 @@ func (a *account) keep(n int) {
 	a.settleLocked()
 }
 
-func (a *account) hasRoomLocked(n int) bool {
+func (a *memoryAccount) hasRoomLocked(n int) bool {
 	return a.all.shared.HasRoom(a.owner, a.fetched+a.polled+n-ownMemory-a.charged)
 }
 
-func (a *account) settleLocked() {
+func (a *memoryAccount) settleLocked() {
 	due := max(0, a.fetched+a.polled-ownMemory)
 	if a.closed {
 		due = 0
@@ -91,9 +91,9 @@ func (a *account) settleLocked() {
 	a.charged = due
 }
 
-// hold charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next
+// chargePolled charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next
 // fetch may have arrived since the poll.
-func (a *account) hold() {
+func (a *memoryAccount) chargePolled() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.polled, a.peak = a.peak, a.fetched
@@ -101,7 +101,7 @@ func (a *account) hold() {
 }
 
 // release notes that the instance has no records left.
-func (a *account) release() {
+func (a *memoryAccount) release() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.polled = 0
@@ -109,7 +109,7 @@ func (a *account) release() {
 }
 
 // close releases all of the account's memory. It is called after the client has been closed.
-func (a *account) close() {
+func (a *memoryAccount) close() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.closed = true
@@ -118,7 +118,7 @@ func (a *account) close() {
 
 // OnBrokerRead implements [kgo.HookBrokerRead]. It restarts the byte count for each new fetch, because the client no longer
 // holds the previous one.
-func (a *account) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
+func (a *memoryAccount) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
 	if key != kmsg.Fetch.Int16() || err != nil {
 		return
 	}
@@ -126,24 +126,24 @@ func (a *account) OnBrokerRead(_ kgo.BrokerMetadata, key int16, size int, _, _ t
 	a.fetched = 0
 	a.all.mu.Unlock()
 	a.decompressed.Store(0)
-	a.keep(size)
+	a.chargeFetch(size)
 }
 
 // GetRecords implements [kgo.PoolRecords], to learn how many records a batch has. It does not actually reuse memory.
-func (a *account) GetRecords(n int) []kgo.Record {
+func (a *memoryAccount) GetRecords(n int) []kgo.Record {
 	if !a.isPaid {
-		a.keep(n * recordMemory)
+		a.chargeFetch(n * recordMemory)
 	}
 	a.records = make([]kgo.Record, n)
 	return a.records
 }
 
 // PutRecords implements [kgo.PoolRecords].
-func (*account) PutRecords([]kgo.Record) {}
+func (*memoryAccount) PutRecords([]kgo.Record) {}
 
 // OnFetchBatchRead implements [kgo.HookFetchBatchRead]. It drops the headers, which this API does not return. They can use
 // a lot of memory, because an encoded header can be as small as two bytes.
-func (a *account) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
+func (a *memoryAccount) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
 	for i := range a.records {
 		a.records[i].Headers = nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // fetchInto lets the Kafka client's code read a batch of records, as in a fetch of the account's client.
-func fetchInto(t *testing.T, a *account, codec protocol.Codec, records ...protocol.Record) kgo.FetchPartition {
+func fetchInto(t *testing.T, a *memoryAccount, codec protocol.Codec, records ...protocol.Record) kgo.FetchPartition {
 	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Codec: codec}, records...)
 	if err != nil {
 		t.Fatal(err)
@@ -23,12 +23,12 @@ func fetchInto(t *testing.T, a *account, codec protocol.Codec, records ...protoc
 }
 
 func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
-	var all memory
-	all.shared.Most = 40 << 20
+	var all memoryBudget
+	all.shared.Max = 40 << 20
 	ended := make(chan struct{})
-	var accounts []*account
-	newAccount := func() *account {
-		accounts = append(accounts, &account{all: &all, owner: auth.Origin{Principal: auth.User("alice")}, end: func() { close(ended) }})
+	var accounts []*memoryAccount
+	newAccount := func() *memoryAccount {
+		accounts = append(accounts, &memoryAccount{all: &all, owner: auth.Origin{Principal: auth.User("alice")}, end: func() { close(ended) }})
 		return accounts[len(accounts)-1]
 	}
 	large := protocol.Record{Value: make([]byte, 14<<20)}
@@ -37,7 +37,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 		if p := fetchInto(t, a, protocol.CodecLZ4, large); (p.Err == nil) != (i < 3) || p.Err != nil && len(p.Records) > 0 {
 			t.Fatalf("instance %d: %d records, %v", i, len(p.Records), p.Err)
 		}
-		a.hold()
+		a.chargePolled()
 		fetchInto(t, a, protocol.CodecNone, protocol.Record{}) // the instance still holds the large one
 	}
 	small := protocol.Record{Value: []byte("a"), Headers: make([]protocol.Header, 3)}
@@ -62,7 +62,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	for _, a := range accounts {
 		a.close()
 	}
-	if n := all.shared.Taken(); n != 0 {
+	if n := all.shared.Len(); n != 0 {
 		t.Errorf("%d bytes are still taken", n)
 	}
 }

@@ -19,14 +19,14 @@ type offsetV2 struct {
 	Metadata  string `json:"metadata"`
 }
 
-func (c *call) seek() (any, error) {
+func (c *apiRequest) seek() (any, error) {
 	var req struct {
 		Offsets []offsetV2 `json:"offsets"`
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	return c.move(func(*instance) (kadm.Offsets, error) {
+	return c.seekPartitions(func(*consumerInstance) (kadm.Offsets, error) {
 		to := kadm.Offsets{}
 		for _, o := range req.Offsets {
 			to.AddOffset(o.Topic, o.Partition, o.Offset, -1)
@@ -35,20 +35,20 @@ func (c *call) seek() (any, error) {
 	})
 }
 
-func (c *call) seekToBeginning() (any, error) {
+func (c *apiRequest) seekToBeginning() (any, error) {
 	return c.seekTo((*kadm.Client).ListStartOffsets)
 }
 
-func (c *call) seekToEnd() (any, error) { return c.seekTo((*kadm.Client).ListEndOffsets) }
+func (c *apiRequest) seekToEnd() (any, error) { return c.seekTo((*kadm.Client).ListEndOffsets) }
 
-func (c *call) seekTo(list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
+func (c *apiRequest) seekTo(list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	return c.move(func(i *instance) (kadm.Offsets, error) {
+	return c.seekPartitions(func(i *consumerInstance) (kadm.Offsets, error) {
 		to := kadm.Offsets{}
 		for _, p := range req.Partitions {
 			listed, err := list(kadm.NewClient(i.client), c.Context(), p.Topic)
@@ -68,10 +68,10 @@ func (c *call) seekTo(list func(*kadm.Client, context.Context, ...string) (kadm.
 	})
 }
 
-// move seeks the instance to the offsets that the given function returns, and drops the pending records of those
+// seekPartitions seeks the instance to the offsets that the given function returns, and drops the pending records of those
 // partitions.
-func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) {
-	return with(c, func(i *instance) (any, error) {
+func (c *apiRequest) seekPartitions(offsets func(*consumerInstance) (kadm.Offsets, error)) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if i.client == nil {
 			return nil, errorf(http.StatusConflict, "The instance has no partitions yet")
 		}
@@ -92,7 +92,7 @@ func (c *call) move(offsets func(*instance) (kadm.Offsets, error)) (any, error) 
 
 // setOffsets makes the client continue at the given offsets. The library's SetOffsets skips, without an error, partitions
 // in which the client has no position yet.
-func (i *instance) setOffsets(to kadm.Offsets) error {
+func (i *consumerInstance) setOffsets(to kadm.Offsets) error {
 	inGroup := i.client.CommittedOffsets() // lists every partition in which the client has a position
 	for _, o := range to.Sorted() {
 		if _, ok := inGroup[o.Topic][o.Partition]; !ok && !slices.Contains(i.assigned, topicPartition{o.Topic, o.Partition}) {
@@ -112,14 +112,14 @@ func (i *instance) setOffsets(to kadm.Offsets) error {
 
 // commit commits the offsets listed in the request, each of which names the last record processed. If the request lists
 // none, it commits everything that the instance has returned.
-func (c *call) commit() (any, error) {
+func (c *apiRequest) commit() (any, error) {
 	var req struct {
 		Offsets []offsetV2 `json:"offsets"`
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	return with(c, func(i *instance) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if i.client == nil {
 			return nil, errorf(http.StatusConflict, "The instance has neither a subscription nor partitions")
 		}
@@ -167,15 +167,15 @@ func epochOffsets(offsets kadm.Offsets) map[string]map[int32]kgo.EpochOffset {
 	return out
 }
 
-func (c *call) committed() (any, error) {
+func (c *apiRequest) committedOffsets() (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	return with(c, func(i *instance) (any, error) {
-		committed, err := asking(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
+		committed, err := withAdminClient(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
 			return a.FetchOffsets(ctx, i.group)
 		})
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {

@@ -20,7 +20,7 @@ type subscription struct {
 	Pattern string   `json:"topic_pattern,omitempty"`
 }
 
-func (c *call) subscribe() (any, error) {
+func (c *apiRequest) subscribe() (any, error) {
 	var req subscription
 	if err := c.decode(&req); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (c *call) subscribe() (any, error) {
 	if _, err := pattern.Compile(req.Pattern); err != nil {
 		return nil, errorf(codeUnprocessable, "The topic_pattern cannot be used: %.1000v", err)
 	}
-	return with(c, func(i *instance) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if len(i.assigned) > 0 {
 			return nil, errorf(http.StatusConflict, "Subscription to topics, partitions and pattern are mutually exclusive.")
 		}
@@ -61,14 +61,14 @@ func (c *call) subscribe() (any, error) {
 	})
 }
 
-func (c *call) subscription() (any, error) {
-	return with(c, func(i *instance) (any, error) {
+func (c *apiRequest) subscription() (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		return map[string][]string{"topics": append([]string{}, i.topics...)}, nil
 	})
 }
 
-func (c *call) unsubscribe() (any, error) {
-	return with(c, func(i *instance) (any, error) {
+func (c *apiRequest) unsubscribe() (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		i.stop()
 		return noContent{}, nil
 	})
@@ -76,7 +76,7 @@ func (c *call) unsubscribe() (any, error) {
 
 // assign assigns partitions to the instance manually, without a group rebalance. Reading starts at the group's committed
 // offsets, where there are any.
-func (c *call) assign() (any, error) {
+func (c *apiRequest) assign() (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
@@ -90,14 +90,14 @@ func (c *call) assign() (any, error) {
 	if len(req.Partitions) > maxPartitions || len(topics) > maxTopics {
 		return nil, errorf(codeUnprocessable, "An assignment may have at most %d partitions of %d topics", maxPartitions, maxTopics)
 	}
-	return with(c, func(i *instance) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if len(i.topics) > 0 || i.pattern != "" {
 			return nil, errorf(http.StatusConflict, "Subscription to topics, partitions and pattern are mutually exclusive.")
 		}
 		if err := c.checkRead(slices.Sorted(maps.Keys(topics))...); err != nil {
 			return nil, err
 		}
-		committed, err := asking(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
+		committed, err := withAdminClient(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
 			return a.FetchOffsets(ctx, i.group)
 		})
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -121,8 +121,8 @@ func (c *call) assign() (any, error) {
 	})
 }
 
-func (c *call) assignments() (any, error) {
-	return with(c, func(i *instance) (any, error) {
+func (c *apiRequest) assignments() (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		return map[string][]topicPartition{"partitions": append([]topicPartition{}, i.assigned...)}, nil
 	})
 }

@@ -26,7 +26,7 @@ type recordV2 struct {
 // records returns the records that have arrived, or an empty list if none arrive before the timeout. With
 // auto.commit.enable, offsets are committed only after the records have been sent to the HTTP client. If a response cannot
 // be sent completely, the next request returns its records again.
-func (c *call) records() (any, error) {
+func (c *apiRequest) records() (any, error) {
 	if c.Method == http.MethodHead { // the server would drop the body, and the records would count as sent
 		c.w.Header().Set("Allow", http.MethodGet)
 		return nil, errorf(http.StatusMethodNotAllowed, "Records are read with GET")
@@ -43,7 +43,7 @@ func (c *call) records() (any, error) {
 			most = min(n, most)
 		}
 	}
-	return with(c, func(i *instance) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if i.client == nil {
 			return nil, errorf(http.StatusConflict, "The instance has neither a subscription nor partitions")
 		}
@@ -63,12 +63,12 @@ func (c *call) records() (any, error) {
 				return nil, err
 			}
 		}
-		return i.answer(c, most)
+		return i.recordsResponse(c, most)
 	})
 }
 
 // acceptedFormat returns the content type that the client wants.
-func (c *call) acceptedFormat() string {
+func (c *apiRequest) acceptedFormat() string {
 	for accepted := range strings.SplitSeq(strings.Join(c.Header.Values("Accept"), ","), ",") {
 		if accepted = strings.TrimSpace(accepted); strings.HasPrefix(accepted, "application/vnd.kafka.") {
 			return accepted
@@ -77,7 +77,7 @@ func (c *call) acceptedFormat() string {
 	return "application/vnd.kafka.binary.v2+json"
 }
 
-func (i *instance) poll(ctx context.Context, wait time.Duration) error {
+func (i *consumerInstance) poll(ctx context.Context, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	// A poll whose context has ended takes nothing from the client. A poll without a context takes what is there.
@@ -88,7 +88,7 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 		fetches = i.client.PollRecords(ctx, maxPollRecords)
 	}
 	if i.pending = fetches.Records(); len(i.pending) > 0 {
-		i.account.hold()
+		i.account.chargePolled()
 	} else {
 		i.account.release()
 	}
@@ -106,7 +106,7 @@ func (i *instance) poll(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-func (i *instance) answer(c *call, most int) (any, error) {
+func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error) {
 	schemas, err := c.schemas()
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (i *instance) answer(c *call, most int) (any, error) {
 			if len(out) > 0 {
 				break // return the records so far; the next request reports the error
 			}
-			return nil, unreadable(r, public(err))
+			return nil, conversionError(r, clientError(err))
 		}
 		if size += len(r.Key) + len(r.Value); i.format.hasSchemas() {
 			size += max(0, len(key)+len(value)-len(r.Key)-len(r.Value)) // the JSON can be much longer
@@ -165,8 +165,8 @@ func (i *instance) answer(c *call, most int) (any, error) {
 	return answered, nil
 }
 
-// unreadable returns the error for a record that cannot be converted. The instance does not advance past the record.
-func unreadable(r *kgo.Record, e *Error) error {
+// conversionError returns the error for a record that cannot be converted. The instance does not advance past the record.
+func conversionError(r *kgo.Record, e *Error) error {
 	if e.Code/100 != http.StatusUnprocessableEntity {
 		return e // rights are missing, or the registry does not answer
 	}

@@ -38,14 +38,14 @@ const (
 	maxPollBytes    = 4 << 20
 )
 
-// consumers are the instances of all callers on this broker.
-type consumers struct {
+// consumerTable are the instances of all callers on this broker.
+type consumerTable struct {
 	mu     sync.Mutex
-	of     map[instanceKey]*instance
-	places limit.Places[auth.Origin] // counts the instances by request.Caller.Origin
+	of     map[instanceKey]*consumerInstance
+	places limit.FairShare[auth.Origin] // counts the instances by request.Caller.Origin
 	closed bool
 
-	memory memory
+	memory memoryBudget
 }
 
 // instanceKey identifies an instance. It includes the principal, so that a user can neither occupy nor discover another
@@ -55,8 +55,8 @@ type instanceKey struct {
 	group, name string
 }
 
-// instance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
-type instance struct {
+// consumerInstance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
+type consumerInstance struct {
 	instanceKey
 	owner      auth.Origin
 	format     format
@@ -65,41 +65,41 @@ type instance struct {
 	pollTime   time.Duration
 	expiry     *time.Timer
 
-	mu       sync.Mutex    // held during a request
-	client   *kgo.Client   // nil without a subscription or an assignment
-	account  *account      // tracks the Kafka client's memory
-	errors   *queuedErrors // counts the errors that wait for a poll
-	host     netip.Addr    // the address whose ACLs apply to the Kafka client
-	topics   []string      // the subscribed topics
-	pattern  string        // the subscribed topic pattern
+	mu       sync.Mutex     // held during a request
+	client   *kgo.Client    // nil without a subscription or an assignment
+	account  *memoryAccount // tracks the Kafka client's memory
+	errors   *queuedErrors  // counts the errors that wait for a poll
+	host     netip.Addr     // the address whose ACLs apply to the Kafka client
+	topics   []string       // the subscribed topics
+	pattern  string         // the subscribed topic pattern
 	assigned []topicPartition
 	pending  []*kgo.Record // fetched, and not returned yet
 	consumed kadm.Offsets  // for each partition, the offset after the last record returned
 	ended    bool
 }
 
-func (c *consumers) init() {
-	c.of, c.places.Most = map[instanceKey]*instance{}, maxInstances
-	c.memory.shared.Most = sharedMemory
+func (c *consumerTable) init() {
+	c.of, c.places.Max = map[instanceKey]*consumerInstance{}, maxInstances
+	c.memory.shared.Max = sharedMemory
 }
 
-// loose is a setting that clients write as a string, a number or a boolean.
-type loose string
+// lenientString is a setting that clients write as a string, a number or a boolean.
+type lenientString string
 
 // UnmarshalJSON implements [json.Unmarshaler].
-func (l *loose) UnmarshalJSON(b []byte) error {
-	*l = loose(strings.Trim(string(b), `"`))
+func (l *lenientString) UnmarshalJSON(b []byte) error {
+	*l = lenientString(strings.Trim(string(b), `"`))
 	return nil
 }
 
-func (c *call) createConsumer() (any, error) {
+func (c *apiRequest) createConsumer() (any, error) {
 	var req struct {
-		Name       string `json:"name"`
-		Format     string `json:"format"`
-		Reset      string `json:"auto.offset.reset"`
-		AutoCommit loose  `json:"auto.commit.enable"`
-		PollTime   loose  `json:"consumer.request.timeout.ms"`
-		MinBytes   loose  `json:"fetch.min.bytes"` // accepted but ignored; the value is always 1
+		Name       string        `json:"name"`
+		Format     string        `json:"format"`
+		Reset      string        `json:"auto.offset.reset"`
+		AutoCommit lenientString `json:"auto.commit.enable"`
+		PollTime   lenientString `json:"consumer.request.timeout.ms"`
+		MinBytes   lenientString `json:"fetch.min.bytes"` // accepted but ignored; the value is always 1
 	}
 	if err := c.decode(&req); err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (c *call) createConsumer() (any, error) {
 	if len(req.Name) > maxNameBytes {
 		return nil, errorf(codeUnprocessable, "The name has more than %d bytes", maxNameBytes)
 	}
-	i := &instance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Origin(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
+	i := &consumerInstance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Origin(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
 	if i.name == "" {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
@@ -145,7 +145,7 @@ func (c *call) createConsumer() (any, error) {
 
 // ownURL returns a URL that points to this broker. It avoids the Host header, which may name a load balancer that would send
 // the next request to another broker.
-func (c *call) ownURL(path string) string {
+func (c *apiRequest) ownURL(path string) string {
 	scheme := "http://"
 	if c.TLS != nil {
 		scheme = "https://"
@@ -160,7 +160,7 @@ func (c *call) ownURL(path string) string {
 	return scheme + host + path
 }
 
-func (c *consumers) add(i *instance) error {
+func (c *consumerTable) add(i *consumerInstance) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.of[i.instanceKey] != nil {
@@ -175,7 +175,7 @@ func (c *consumers) add(i *instance) error {
 }
 
 // remove closes an instance. If a request is using the instance, remove waits for it to finish.
-func (c *consumers) remove(i *instance) {
+func (c *consumerTable) remove(i *consumerInstance) {
 	c.mu.Lock()
 	there := c.of[i.instanceKey] == i
 	if there {
@@ -193,10 +193,10 @@ func (c *consumers) remove(i *instance) {
 	i.stop()
 }
 
-func (c *consumers) closeAll() {
+func (c *consumerTable) closeAll() {
 	c.mu.Lock()
 	c.closed = true
-	all := make([]*instance, 0, len(c.of))
+	all := make([]*consumerInstance, 0, len(c.of))
 	for _, i := range c.of {
 		all = append(all, i)
 	}
@@ -209,7 +209,7 @@ func (c *consumers) closeAll() {
 }
 
 // stop closes the instance's client, which leaves the group. The caller holds i.mu.
-func (i *instance) stop() {
+func (i *consumerInstance) stop() {
 	if i.client == nil {
 		return
 	}
@@ -223,8 +223,8 @@ func (i *instance) stop() {
 	i.client, i.topics, i.pattern, i.assigned, i.pending, i.consumed = nil, nil, "", nil, nil, nil
 }
 
-// with calls f with the consumer instance that the request path names, while holding the instance's lock.
-func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) {
+// withInstance calls f with the consumer instance that the request path names, while holding the instance's lock.
+func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) (answer T, err error) {
 	all := &c.h.consumers
 	all.mu.Lock()
 	i := all.of[instanceKey{c.who.Principal, c.PathValue("group"), c.PathValue("instance")}]
@@ -247,7 +247,7 @@ func with[T any](c *call, f func(i *instance) (T, error)) (answer T, err error) 
 }
 
 // checkRead returns an error unless the caller may read all the topics now.
-func (c *call) checkRead(topics ...string) error {
+func (c *apiRequest) checkRead(topics ...string) error {
 	for _, topic := range topics {
 		if !c.who.May(acl.Read, acl.Topic(topic)) {
 			return errorf(codeForbidden, "Not authorized to read the topic %.300s", topic)
@@ -256,8 +256,8 @@ func (c *call) checkRead(topics ...string) error {
 	return nil
 }
 
-func (c *call) deleteConsumer() (any, error) {
-	i, err := with(c, func(i *instance) (*instance, error) { return i, nil })
+func (c *apiRequest) deleteConsumer() (any, error) {
+	i, err := withInstance(c, func(i *consumerInstance) (*consumerInstance, error) { return i, nil })
 	if err == nil {
 		c.h.consumers.remove(i)
 	}
@@ -265,7 +265,7 @@ func (c *call) deleteConsumer() (any, error) {
 }
 
 // start gives the instance a new client. The caller holds i.mu.
-func (i *instance) start(c *call, opts ...kgo.Opt) error {
+func (i *consumerInstance) start(c *apiRequest, opts ...kgo.Opt) error {
 	i.stop()
 	h, host := c.h, c.who.Host
 	end := func(reason string) func() {
@@ -274,7 +274,7 @@ func (i *instance) start(c *call, opts ...kgo.Opt) error {
 			h.consumers.remove(i)
 		}
 	}
-	a := &account{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
+	a := &memoryAccount{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
 	queued := &queuedErrors{end: end("the brokers refuse it, and it is not asked for records")}
 	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a), kgo.WithLogger(queued))
 	opts = append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.FetchMaxWait(500*time.Millisecond))

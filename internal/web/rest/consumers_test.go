@@ -20,8 +20,8 @@ func TestAbandonedRequestTakesNoRecords(t *testing.T) {
 	cancel()
 	h := &Handler{opts: Options{Registry: func(*request.Caller) (*sr.Client, error) { return nil, nil }}}
 	who := &request.Caller{Context: &request.Context{Access: acl.AllowAll{}, Quotas: quota.NewManager(quota.Options{})}}
-	i := &instance{format: formatBinary, pending: []*kgo.Record{{Topic: "orders"}}, consumed: kadm.Offsets{}}
-	i.answer(&call{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), w: httptest.NewRecorder(), h: h, who: who}, maxPollBytes)
+	i := &consumerInstance{format: formatBinary, pending: []*kgo.Record{{Topic: "orders"}}, consumed: kadm.Offsets{}}
+	i.recordsResponse(&apiRequest{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), w: httptest.NewRecorder(), h: h, who: who}, maxPollBytes)
 	if len(i.pending) != 1 || len(i.consumed) != 0 {
 		t.Errorf("%d records are left, and %v would be committed", len(i.pending), i.consumed)
 	}

@@ -22,7 +22,7 @@ func converter(t *testing.T, quotas map[metadata.QuotaEntity]map[string]float64)
 	x := &request.Context{Quotas: quota.NewManager(quota.Options{Windows: 11, WindowSize: time.Second})}
 	x.Quotas.SetLimits(quota.NewLimits(maps.All(quotas)))
 	return func(user string, takes time.Duration) {
-		c := &call{Request: httptest.NewRequest("POST", "/", nil), h: h, who: &request.Caller{Context: x, Principal: auth.User(user)}}
+		c := &apiRequest{Request: httptest.NewRequest("POST", "/", nil), h: h, who: &request.Caller{Context: x, Principal: auth.User(user)}}
 		s, err := c.schemas()
 		if err == nil {
 			_, err = s.convert(func() ([]byte, error) {

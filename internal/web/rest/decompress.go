@@ -28,28 +28,28 @@ var (
 
 // Decompress implements [kgo.Decompressor]. It bounds the memory that the records of one fetch take: a few kilobytes of a batch can
 // become 100 MiB. After an error the client fetches the batch again.
-func (a *account) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+func (a *memoryAccount) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if a.decompressed.Load() >= fetchMemory {
 		return nil, errNextFetch
 	}
 	most := batchMemory
-	for !a.take(most) {
+	for !a.tryCharge(most) {
 		if most /= 2; most <= len(src) {
 			return nil, errNoMemory
 		}
 	}
 	records, err := compress.AppendDecompress(nil, int8(codec), src, most)
-	a.take(-most)
+	a.tryCharge(-most)
 	memory, isCut := memoryOf(records), errors.Is(err, compress.ErrTooLarge)
 	switch a.decompressed.Add(memory); {
 	case memory > batchMemory || isCut && most == batchMemory:
 		return nil, errLargeBatch
 	case err != nil && !isCut:
 		return nil, err
-	case isCut || !a.take(int(memory)):
+	case isCut || !a.tryCharge(int(memory)):
 		return nil, errNoMemory
 	}
-	a.keep(0) // only updates a.peak
+	a.chargeFetch(0) // only updates a.peak
 	a.isPaid = true
 	return records, nil
 }

@@ -74,7 +74,7 @@ func (f format) decode(text json.RawMessage) ([]byte, error) {
 }
 
 // encode returns a key or a value in JSON. s is needed only for a format with schemas.
-func (f format) encode(b []byte, s *schemas) (json.RawMessage, error) {
+func (f format) encode(b []byte, s *schemaAccess) (json.RawMessage, error) {
 	switch {
 	case b == nil:
 		return json.RawMessage("null"), nil

@@ -52,15 +52,15 @@ const Self = "this-broker:1"
 type Handler struct {
 	opts         Options
 	mux          http.ServeMux
-	clients      clients
-	consumers    consumers
-	converting   *auth.Turns // limits concurrent conversions with schemas; see maxConverting
-	convertingOf slots       // by caller; see maxConvertingOf
-	dialing      slots       // by address of a broker; see maxDialing
+	clients      clientCache
+	consumers    consumerTable
+	converting   *auth.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
+	convertingOf slots               // by caller; see maxConvertingOf
+	dialing      slots               // by address of a broker; see maxDialing
 }
 
-// call is one request.
-type call struct {
+// apiRequest is one request.
+type apiRequest struct {
 	*http.Request
 	w   http.ResponseWriter
 	h   *Handler
@@ -69,43 +69,43 @@ type call struct {
 
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
-	h := &Handler{opts: opts, converting: auth.NewTurns(maxConverting, maxWaiting)}
+	h := &Handler{opts: opts, converting: auth.NewFairSemaphore(maxConverting, maxWaiting)}
 	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init()
-	for pattern, answer := range map[string]func(*call) (any, error){
-		"GET /brokers": (*call).brokers,
-		"GET /topics":  (*call).topics,
+	for pattern, answer := range map[string]func(*apiRequest) (any, error){
+		"GET /brokers": (*apiRequest).brokers,
+		"GET /topics":  (*apiRequest).topics,
 
-		"GET /topics/{topic}":                                (*call).topic,
-		"POST /topics/{topic}":                               (*call).produce,
-		"GET /topics/{topic}/partitions":                     (*call).partitions,
-		"GET /topics/{topic}/partitions/{partition}":         (*call).partition,
-		"POST /topics/{topic}/partitions/{partition}":        (*call).produce,
-		"GET /topics/{topic}/partitions/{partition}/offsets": (*call).partitionOffsets,
+		"GET /topics/{topic}":                                (*apiRequest).topic,
+		"POST /topics/{topic}":                               (*apiRequest).produce,
+		"GET /topics/{topic}/partitions":                     (*apiRequest).partitions,
+		"GET /topics/{topic}/partitions/{partition}":         (*apiRequest).partition,
+		"POST /topics/{topic}/partitions/{partition}":        (*apiRequest).produce,
+		"GET /topics/{topic}/partitions/{partition}/offsets": (*apiRequest).partitionOffsets,
 
-		"POST /consumers/{group}":                                          (*call).createConsumer,
-		"DELETE /consumers/{group}/instances/{instance}":                   (*call).deleteConsumer,
-		"GET /consumers/{group}/instances/{instance}/subscription":         (*call).subscription,
-		"POST /consumers/{group}/instances/{instance}/subscription":        (*call).subscribe,
-		"DELETE /consumers/{group}/instances/{instance}/subscription":      (*call).unsubscribe,
-		"GET /consumers/{group}/instances/{instance}/assignments":          (*call).assignments,
-		"POST /consumers/{group}/instances/{instance}/assignments":         (*call).assign,
-		"POST /consumers/{group}/instances/{instance}/positions":           (*call).seek,
-		"POST /consumers/{group}/instances/{instance}/positions/beginning": (*call).seekToBeginning,
-		"POST /consumers/{group}/instances/{instance}/positions/end":       (*call).seekToEnd,
-		"GET /consumers/{group}/instances/{instance}/records":              (*call).records,
-		"GET /consumers/{group}/instances/{instance}/offsets":              (*call).committed,
-		"POST /consumers/{group}/instances/{instance}/offsets":             (*call).commit,
+		"POST /consumers/{group}":                                          (*apiRequest).createConsumer,
+		"DELETE /consumers/{group}/instances/{instance}":                   (*apiRequest).deleteConsumer,
+		"GET /consumers/{group}/instances/{instance}/subscription":         (*apiRequest).subscription,
+		"POST /consumers/{group}/instances/{instance}/subscription":        (*apiRequest).subscribe,
+		"DELETE /consumers/{group}/instances/{instance}/subscription":      (*apiRequest).unsubscribe,
+		"GET /consumers/{group}/instances/{instance}/assignments":          (*apiRequest).assignments,
+		"POST /consumers/{group}/instances/{instance}/assignments":         (*apiRequest).assign,
+		"POST /consumers/{group}/instances/{instance}/positions":           (*apiRequest).seek,
+		"POST /consumers/{group}/instances/{instance}/positions/beginning": (*apiRequest).seekToBeginning,
+		"POST /consumers/{group}/instances/{instance}/positions/end":       (*apiRequest).seekToEnd,
+		"GET /consumers/{group}/instances/{instance}/records":              (*apiRequest).records,
+		"GET /consumers/{group}/instances/{instance}/offsets":              (*apiRequest).committedOffsets,
+		"POST /consumers/{group}/instances/{instance}/offsets":             (*apiRequest).commit,
 
-		"GET /v3/clusters":                                     (*call).clustersV3,
-		"GET /v3/clusters/{cluster}":                           (*call).clusterV3,
-		"GET /v3/clusters/{cluster}/topics":                    (*call).topicsV3,
-		"POST /v3/clusters/{cluster}/topics":                   (*call).createTopicV3,
-		"GET /v3/clusters/{cluster}/topics/{topic}":            (*call).topicV3,
-		"DELETE /v3/clusters/{cluster}/topics/{topic}":         (*call).deleteTopicV3,
-		"POST /v3/clusters/{cluster}/topics/{topic}/records":   (*call).produceV3,
-		"GET /v3/clusters/{cluster}/topics/{topic}/partitions": (*call).partitionsV3,
+		"GET /v3/clusters":                                     (*apiRequest).clustersV3,
+		"GET /v3/clusters/{cluster}":                           (*apiRequest).clusterV3,
+		"GET /v3/clusters/{cluster}/topics":                    (*apiRequest).topicsV3,
+		"POST /v3/clusters/{cluster}/topics":                   (*apiRequest).createTopicV3,
+		"GET /v3/clusters/{cluster}/topics/{topic}":            (*apiRequest).topicV3,
+		"DELETE /v3/clusters/{cluster}/topics/{topic}":         (*apiRequest).deleteTopicV3,
+		"POST /v3/clusters/{cluster}/topics/{topic}/records":   (*apiRequest).produceV3,
+		"GET /v3/clusters/{cluster}/topics/{topic}/partitions": (*apiRequest).partitionsV3,
 	} {
 		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, answer) })
 	}
@@ -133,17 +133,17 @@ func (h *Handler) Close() {
 	h.clients.closeAll()
 }
 
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*call) (any, error)) {
+func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*apiRequest) (any, error)) {
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
-	c := &call{Request: r.WithContext(ctx), w: w, h: h, who: web.CallerOf(r)}
+	c := &apiRequest{Request: r.WithContext(ctx), w: w, h: h, who: web.CallerOf(r)}
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "REST " + r.Method + " " + pattern
 	body, err := answer(c)
 	if body == answered {
 		return
 	}
-	respond(w, r, body, public(err))
+	respond(w, r, body, clientError(err))
 }
 
 // answered is returned by a handler that has already written its response.
@@ -184,8 +184,8 @@ func errorf(code int, format string, args ...any) *Error {
 	return &Error{code, fmt.Sprintf(format, args...)}
 }
 
-// public returns the error that the client gets.
-func public(err error) *Error {
+// clientError returns the error that the client gets.
+func clientError(err error) *Error {
 	if err == nil {
 		return nil
 	}
@@ -229,7 +229,7 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if created, ok := body.(created); ok {
+	if created, ok := body.(createdResponse); ok {
 		body, status = created.body, http.StatusCreated
 	}
 	switch {
@@ -245,11 +245,11 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	e.Encode(body)
 }
 
-// created is an answer with status 201.
-type created struct{ body any }
+// createdResponse is an answer with status 201.
+type createdResponse struct{ body any }
 
 // decode reads the body as JSON.
-func (c *call) decode(into any) error {
+func (c *apiRequest) decode(into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxListBytes))
 	d.UseNumber()
 	if err := d.Decode(into); !errors.Is(err, io.EOF) {

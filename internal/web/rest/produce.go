@@ -19,8 +19,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
-// written is the result of producing one record.
-type written struct {
+// produceResult is the result of producing one record.
+type produceResult struct {
 	Partition *int32  `json:"partition"`
 	Offset    *int64  `json:"offset"`
 	Code      *int    `json:"error_code"`
@@ -28,7 +28,7 @@ type written struct {
 }
 
 // produce writes records to a topic, or to one partition of it. If some of them fail, the others are written all the same.
-func (c *call) produce() (any, error) {
+func (c *apiRequest) produce() (any, error) {
 	format, err := formatOf(c.Header.Get("Content-Type"))
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (c *call) produce() (any, error) {
 			out.Value, err = values.bytesOf(r.value)
 		}
 		if err != nil {
-			e := public(err)
+			e := clientError(err)
 			return nil, errorf(e.Code, "Record %d: %s", i+1, e.Message)
 		}
 		if r.partition != nil && all < 0 {
@@ -89,18 +89,18 @@ func (c *call) produce() (any, error) {
 			return nil, errorf(codePartitionNotFound, "Partition not found.")
 		}
 	}
-	results := make([]written, len(records))
+	results := make([]produceResult, len(records))
 	var waiting sync.WaitGroup
 	waiting.Add(len(records))
 	for i := range records {
 		client.Produce(c.Context(), &records[i], func(r *kgo.Record, err error) {
 			defer waiting.Done()
 			if err != nil {
-				e := public(err)
-				results[i] = written{Code: &e.Code, Error: &e.Message}
+				e := clientError(err)
+				results[i] = produceResult{Code: &e.Code, Error: &e.Message}
 				return
 			}
-			results[i] = written{Partition: &r.Partition, Offset: &r.Offset}
+			results[i] = produceResult{Partition: &r.Partition, Offset: &r.Offset}
 		})
 	}
 	waiting.Wait()
@@ -108,9 +108,9 @@ func (c *call) produce() (any, error) {
 		return nil, errorf(*first.Code, "%s", *first.Error) // these errors apply to all records
 	}
 	return struct {
-		KeySchema   *int      `json:"key_schema_id"`
-		ValueSchema *int      `json:"value_schema_id"`
-		Offsets     []written `json:"offsets"`
+		KeySchema   *int            `json:"key_schema_id"`
+		ValueSchema *int            `json:"value_schema_id"`
+		Offsets     []produceResult `json:"offsets"`
 	}{keys.schemaID(), values.schemaID(), results}, nil
 }
 
@@ -119,9 +119,9 @@ const newTopicWait = 500 * time.Millisecond
 
 // awaitTopic waits up to newTopicWait for the topic in the URL to appear in this broker's metadata, and reports whether it
 // did. It reports false at once if the caller may not describe the topic or has disconnected.
-func (c *call) awaitTopic() bool {
+func (c *apiRequest) awaitTopic() bool {
 	name := c.PathValue("topic")
-	if !c.who.Sees(acl.Describe, acl.Topic(name)) {
+	if !c.who.MayQuietly(acl.Describe, acl.Topic(name)) {
 		return false
 	}
 	for began := time.Now(); c.who.Context.Image().Topic(name) == nil; {
@@ -137,23 +137,23 @@ func (c *call) awaitTopic() bool {
 	return true
 }
 
-// part converts either the keys or the values of a v2 request from JSON to bytes.
-type part struct {
+// partConverter converts either the keys or the values of a v2 request from JSON to bytes.
+type partConverter struct {
 	format  format
-	schemas *schemas     // nil for a format without schemas
-	codec   *serde.Codec // nil if the request names no schema
-	missing error        // the error for a non-null key or value if the request names no schema
+	schemas *schemaAccess // nil for a format without schemas
+	codec   *serde.Codec  // nil if the request names no schema
+	missing error         // the error for a non-null key or value if the request names no schema
 }
 
 // partsOf returns the converters for the keys and the values of a request. If the request contains the text of a schema,
 // partsOf registers that schema.
-func (c *call) partsOf(req *produceRequest, f format) (keys, values part, err error) {
+func (c *apiRequest) partsOf(req *produceRequest, f format) (keys, values partConverter, err error) {
 	if !f.hasSchemas() {
-		return part{format: f}, part{format: f}, nil
+		return partConverter{format: f}, partConverter{format: f}, nil
 	}
 	s, err := c.schemas()
-	of := func(name string, choice schemaChoice, code int) part {
-		p := part{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
+	of := func(name string, choice schemaChoice, code int) partConverter {
+		p := partConverter{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
 		if err == nil && choice != (schemaChoice{}) {
 			choice.Subject, choice.format = c.PathValue("topic")+"-"+name, f
 			p.codec, err = s.codec(choice)
@@ -165,7 +165,7 @@ func (c *call) partsOf(req *produceRequest, f format) (keys, values part, err er
 	return keys, values, err
 }
 
-func (p *part) bytesOf(text json.RawMessage) ([]byte, error) {
+func (p *partConverter) bytesOf(text json.RawMessage) ([]byte, error) {
 	switch {
 	case isNull(text):
 		return nil, nil
@@ -181,7 +181,7 @@ func (p *part) bytesOf(text json.RawMessage) ([]byte, error) {
 	return b, nil
 }
 
-func (p *part) schemaID() *int {
+func (p *partConverter) schemaID() *int {
 	if p.codec == nil {
 		return nil
 	}
@@ -236,7 +236,7 @@ type dataV3 struct {
 
 // decode returns the bytes of a key or a value, and its description for the response. The argument subject is the topic's
 // default subject.
-func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err error) {
+func (d *dataV3) decode(s *schemaAccess, subject string) (b []byte, _ *sizeV3, err error) {
 	if d == nil {
 		return nil, nil, nil
 	}
@@ -267,14 +267,14 @@ func (d *dataV3) decode(s *schemas, subject string) (b []byte, _ *sizeV3, err er
 
 // withSchema implements decode for data that may have a schema. If the record names neither a type nor a schema, the
 // subject's latest schema is used, or plain JSON if the subject does not exist.
-func (d *dataV3) withSchema(s *schemas, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
+func (d *dataV3) withSchema(s *schemaAccess, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
 	if d.Strategy != "" && d.Strategy != "TOPIC_NAME" {
 		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy must be TOPIC_NAME; name other subjects with the field subject")
 	}
 	choice := d.schemaChoice
 	choice.Subject, choice.format = cmp.Or(choice.Subject, subject), format(strings.ToLower(d.Type))
 	codec, err := s.codec(choice)
-	if err != nil && public(err).Code == codeSchemaNotFound && d.Type == "" && !namesSchema {
+	if err != nil && clientError(err).Code == codeSchemaNotFound && d.Type == "" && !namesSchema {
 		b, err := formatJSON.decode(d.Data)
 		return b, &sizeV3{Type: "JSON", Size: len(b)}, err
 	}
@@ -312,7 +312,7 @@ type writtenV3 struct {
 const maxPendingV3 = 1000
 
 // produceV3 writes the records of a stream of JSON objects, and answers with a stream of results in the same order. Each record fails on its own.
-func (c *call) produceV3() (any, error) {
+func (c *apiRequest) produceV3() (any, error) {
 	cluster, err := c.checkCluster()
 	if err != nil {
 		return nil, err
@@ -361,12 +361,12 @@ func (c *call) produceV3() (any, error) {
 		out := writtenV3{Code: http.StatusOK, Cluster: cluster, Topic: topic.Topic}
 		r, err := in.record(schemas, len(topic.Partitions), &out)
 		if err != nil {
-			result <- public(err)
+			result <- clientError(err)
 			continue
 		}
 		client.Produce(c.Context(), r, func(r *kgo.Record, err error) {
 			if err != nil {
-				result <- public(err)
+				result <- clientError(err)
 				return
 			}
 			out.Partition, out.Offset, out.Timestamp = r.Partition, r.Offset, r.Timestamp.UTC()
@@ -379,7 +379,7 @@ func (c *call) produceV3() (any, error) {
 }
 
 // record builds the Kafka record for out.Topic, and stores the descriptions of its key and value in out.
-func (in *recordV3) record(s *schemas, partitions int, out *writtenV3) (*kgo.Record, error) {
+func (in *recordV3) record(s *schemaAccess, partitions int, out *writtenV3) (*kgo.Record, error) {
 	r := &kgo.Record{Topic: out.Topic, Partition: -1}
 	var err error
 	if r.Key, out.Key, err = in.Key.decode(s, r.Topic+"-key"); err == nil {

@@ -49,24 +49,24 @@ func releaseBody(body *bytes.Buffer) {
 
 // readProduceRequest reads the body of a v2 request into the given empty buffer. The keys and values of the result point
 // into that buffer.
-func (c *call) readProduceRequest(body *bytes.Buffer) (req produceRequest, err error) {
+func (c *apiRequest) readProduceRequest(body *bytes.Buffer) (req produceRequest, err error) {
 	if _, err := body.ReadFrom(http.MaxBytesReader(c.w, c.Body, maxBodyBytes)); err != nil || body.Len() == 0 {
 		return req, bodyError(err)
 	}
 	r := requestReader{body: body.Bytes()}
 	r.Decoder = jsontext.NewDecoder(body, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	err = r.object(func(name string) error {
+	err = r.readObject(func(name string) error {
 		switch name {
 		case "records":
-			return r.records(&req.records)
+			return r.readRecords(&req.records)
 		case "key_schema":
-			return r.into(&req.keySchema.Text)
+			return r.decodeInto(&req.keySchema.Text)
 		case "key_schema_id":
-			return r.into(&req.keySchema.ID)
+			return r.decodeInto(&req.keySchema.ID)
 		case "value_schema":
-			return r.into(&req.valueSchema.Text)
+			return r.decodeInto(&req.valueSchema.Text)
 		case "value_schema_id":
-			return r.into(&req.valueSchema.ID)
+			return r.decodeInto(&req.valueSchema.ID)
 		}
 		return r.SkipValue()
 	})
@@ -86,8 +86,8 @@ func (r requestReader) expect(kind jsontext.Kind) error {
 	return err
 }
 
-// object reads a JSON object. For each name in it, object calls the function member, which must consume the value.
-func (r requestReader) object(member func(name string) error) error {
+// readObject reads a JSON object. For each name in it, object calls the function member, which must consume the value.
+func (r requestReader) readObject(member func(name string) error) error {
 	if err := r.expect('{'); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (r requestReader) value() (json.RawMessage, error) {
 	return r.body[end-len(v) : end : end], nil
 }
 
-func (r requestReader) into(target any) error {
+func (r requestReader) decodeInto(target any) error {
 	v, err := r.value()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (r requestReader) into(target any) error {
 	return json.Unmarshal(v, target)
 }
 
-func (r requestReader) records(list *[]recordToWrite) error {
+func (r requestReader) readRecords(list *[]recordToWrite) error {
 	if r.PeekKind() == 'n' {
 		return r.SkipValue()
 	}
@@ -134,16 +134,16 @@ func (r requestReader) records(list *[]recordToWrite) error {
 		}
 		*list = append(*list, recordToWrite{})
 		record := &(*list)[len(*list)-1]
-		err := r.object(func(name string) (err error) {
+		err := r.readObject(func(name string) (err error) {
 			switch name {
 			case "key":
 				record.key, err = r.value()
 			case "value":
 				record.value, err = r.value()
 			case "partition":
-				err = r.into(&record.partition)
+				err = r.decodeInto(&record.partition)
 			case "timestamp":
-				err = r.into(&record.timestamp)
+				err = r.decodeInto(&record.timestamp)
 			default: // reject unknown fields, such as headers, instead of silently dropping them
 				err = errorf(codeUnprocessable, "Record %d: v2 has no field %.100q", len(*list), name)
 			}

@@ -41,44 +41,44 @@ type schemaChoice struct {
 	format format // "" for any
 }
 
-// schemas gives one request access to the schema registry, with the rights of its caller, and caches the results.
-type schemas struct {
-	c         *call
+// schemaAccess gives one request access to the schema registry, with the rights of its caller, and caches the results.
+type schemaAccess struct {
+	c         *apiRequest
 	registry  *sr.Client
 	codecs    *serde.Schemas
-	chosen    map[schemaChoice]chosen
+	chosen    map[schemaChoice]chosenSchema
 	converted int           // total bytes encoded so far; see maxConvertedBytes
 	throttle  time.Duration // how long the next conversion must wait, because the caller is over its quota
 }
 
-type chosen struct {
+type chosenSchema struct {
 	codec *serde.Codec
 	err   error
 }
 
-func (c *call) schemas() (*schemas, error) {
+func (c *apiRequest) schemas() (*schemaAccess, error) {
 	registry, err := c.h.opts.Registry(c.who)
 	if err != nil {
 		return nil, err
 	}
-	return &schemas{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosen{}, throttle: c.who.UseTime(clientID, 0)}, nil
+	return &schemaAccess{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.UseTime(clientID, 0)}, nil
 }
 
 // codec returns the codec of a schema. choice.Subject must be set.
-func (s *schemas) codec(choice schemaChoice) (*serde.Codec, error) {
+func (s *schemaAccess) codec(choice schemaChoice) (*serde.Codec, error) {
 	found, ok := s.chosen[choice]
 	if !ok {
 		if len(s.chosen) == maxChoices {
 			clear(s.chosen)
 		}
 		found.codec, found.err = s.choose(choice)
-		found.err = s.public(found.err)
+		found.err = s.clientError(found.err)
 		s.chosen[choice] = found
 	}
 	return found.codec, found.err
 }
 
-func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
+func (s *schemaAccess) choose(choice schemaChoice) (codec *serde.Codec, err error) {
 	ctx, id := s.c.Context(), choice.ID
 	kind, hasType := schemaTypes[choice.format]
 	switch {
@@ -103,8 +103,8 @@ func (s *schemas) choose(choice schemaChoice) (codec *serde.Codec, err error) {
 	return codec, err
 }
 
-// public converts an error from the schema registry to an error with a code of this API.
-func (s *schemas) public(err error) error {
+// clientError converts an error from the schema registry to an error with a code of this API.
+func (s *schemaAccess) clientError(err error) error {
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
 	_, isOwn := errors.AsType[*Error](err)
 	switch {
@@ -126,7 +126,7 @@ func (s *schemas) public(err error) error {
 
 // convert waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's
 // request_percentage quota. A caller that is over it waits first, without a slot.
-func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
+func (s *schemaAccess) convert(f func() ([]byte, error)) ([]byte, error) {
 	if s.throttle > 0 {
 		select {
 		case <-time.After(s.throttle):
@@ -139,10 +139,10 @@ func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 	}
 	defer release()
 	turns := s.c.h.converting
-	if !turns.Take(s.c.who.Origin()) {
+	if !turns.Acquire(s.c.who.Origin()) {
 		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions of this user")
 	}
-	defer turns.Give()
+	defer turns.Release()
 	if err := s.c.Context().Err(); err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (s *schemas) convert(f func() ([]byte, error)) ([]byte, error) {
 }
 
 // encode returns the bytes of a key or a value that is not null.
-func (s *schemas) encode(codec *serde.Codec, text json.RawMessage) ([]byte, error) {
+func (s *schemaAccess) encode(codec *serde.Codec, text json.RawMessage) ([]byte, error) {
 	if s.converted > maxConvertedBytes {
 		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes when encoded with their schemas", maxConvertedBytes)
 	}
@@ -167,14 +167,14 @@ func (s *schemas) encode(codec *serde.Codec, text json.RawMessage) ([]byte, erro
 
 // decode is the reverse of encode, for a format with schemas. It uses the schema whose id is in the data, even if that
 // schema's type differs from the consumer's format.
-func (s *schemas) decode(data []byte) (json.RawMessage, error) {
+func (s *schemaAccess) decode(data []byte) (json.RawMessage, error) {
 	id, ok := serde.ID(data)
 	if !ok {
 		return nil, errorf(codeConversion, "%v", serde.ErrNoSchema)
 	}
 	codec, err := s.codecs.Codec(s.c.Context(), id)
 	if err != nil {
-		return nil, s.public(err)
+		return nil, s.clientError(err)
 	}
 	return s.convert(func() ([]byte, error) { return codec.Decode(data, serde.MaxBytes) })
 }

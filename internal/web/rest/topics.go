@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// asking calls f with an admin client that has the caller's rights. The context bypasses the client's metadata cache, which
+// withAdminClient calls f with an admin client that has the caller's rights. The context bypasses the client's metadata cache, which
 // may predate the creation of a topic, and which would add an earlier refusal of one topic to the list of all.
-func asking[T any](c *call, f func(context.Context, *kadm.Client) (T, error)) (answer T, err error) {
+func withAdminClient[T any](c *apiRequest, f func(context.Context, *kadm.Client) (T, error)) (answer T, err error) {
 	client, done, err := c.client()
 	if err != nil {
 		return answer, err
@@ -23,7 +23,7 @@ func asking[T any](c *call, f func(context.Context, *kadm.Client) (T, error)) (a
 }
 
 // topicDetail returns the topic that the path names.
-func (c *call) topicDetail(client *kgo.Client) (kadm.TopicDetail, error) {
+func (c *apiRequest) topicDetail(client *kgo.Client) (kadm.TopicDetail, error) {
 	name := c.PathValue("topic")
 	ctx := kadm.WithAuthorizedOps(c.Context()) // bypasses the client's metadata cache, which may predate the topic's creation
 	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, name)
@@ -36,15 +36,15 @@ func (c *call) topicDetail(client *kgo.Client) (kadm.TopicDetail, error) {
 	return topics[name], err
 }
 
-func (c *call) brokers() (any, error) {
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+func (c *apiRequest) brokers() (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		list, err := a.ListBrokers(ctx)
 		return map[string][]int32{"brokers": slices.Sorted(slices.Values(list.NodeIDs()))}, err
 	})
 }
 
-func (c *call) topics() (any, error) {
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+func (c *apiRequest) topics() (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		list, err := a.ListTopics(ctx)
 		return append([]string{}, list.Names()...), err
 	})
@@ -74,8 +74,8 @@ func partitionsOf(t kadm.TopicDetail) []partitionV2 {
 	return list
 }
 
-func (c *call) detail() (kadm.TopicDetail, error) {
-	return asking(c, func(_ context.Context, a *kadm.Client) (kadm.TopicDetail, error) {
+func (c *apiRequest) describeTopic() (kadm.TopicDetail, error) {
+	return withAdminClient(c, func(_ context.Context, a *kadm.Client) (kadm.TopicDetail, error) {
 		client, done, err := c.client()
 		if err != nil {
 			return kadm.TopicDetail{}, err
@@ -86,14 +86,14 @@ func (c *call) detail() (kadm.TopicDetail, error) {
 }
 
 // topic returns a topic with its settings. A caller that may not see the settings gets the topic without them.
-func (c *call) topic() (any, error) {
-	t, err := c.detail()
+func (c *apiRequest) topic() (any, error) {
+	t, err := c.describeTopic()
 	if err != nil {
 		return nil, err
 	}
-	settings, err := asking(c, func(ctx context.Context, a *kadm.Client) (map[string]string, error) {
+	settings, err := withAdminClient(c, func(ctx context.Context, a *kadm.Client) (map[string]string, error) {
 		settings := map[string]string{}
-		if !c.who.Sees(acl.DescribeConfigs, acl.Topic(t.Topic)) {
+		if !c.who.MayQuietly(acl.DescribeConfigs, acl.Topic(t.Topic)) {
 			return settings, nil
 		}
 		described, err := a.DescribeTopicConfigs(ctx, t.Topic)
@@ -114,13 +114,13 @@ func (c *call) topic() (any, error) {
 	}{t.Topic, settings, partitionsOf(t)}, err
 }
 
-func (c *call) partitions() (any, error) {
-	t, err := c.detail()
+func (c *apiRequest) partitions() (any, error) {
+	t, err := c.describeTopic()
 	return partitionsOf(t), err
 }
 
-func (c *call) partition() (any, error) {
-	t, err := c.detail()
+func (c *apiRequest) partition() (any, error) {
+	t, err := c.describeTopic()
 	if err != nil {
 		return nil, err
 	}
@@ -136,12 +136,12 @@ func (c *call) partition() (any, error) {
 	return nil, errorf(codePartitionNotFound, "Partition not found.")
 }
 
-func (c *call) partitionOffsets() (any, error) {
+func (c *apiRequest) partitionOffsets() (any, error) {
 	n, err := parsePartition(c.PathValue("partition"))
 	if err != nil {
 		return nil, err
 	}
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		topic := c.PathValue("topic")
 		starts, err := a.ListStartOffsets(ctx, topic)
 		if err != nil {
@@ -179,11 +179,11 @@ type listV3 struct {
 	Data     any        `json:"data"`
 }
 
-type related struct {
+type relatedLink struct {
 	Related string `json:"related"`
 }
 
-func (c *call) url(path string) string {
+func (c *apiRequest) url(path string) string {
 	scheme := "http://"
 	if c.TLS != nil {
 		scheme = "https://"
@@ -192,31 +192,31 @@ func (c *call) url(path string) string {
 }
 
 type clusterV3 struct {
-	Kind       string     `json:"kind"`
-	Metadata   metadataV3 `json:"metadata"`
-	ID         string     `json:"cluster_id"`
-	Controller related    `json:"controller"`
-	Brokers    related    `json:"brokers"`
-	Topics     related    `json:"topics"`
+	Kind       string      `json:"kind"`
+	Metadata   metadataV3  `json:"metadata"`
+	ID         string      `json:"cluster_id"`
+	Controller relatedLink `json:"controller"`
+	Brokers    relatedLink `json:"brokers"`
+	Topics     relatedLink `json:"topics"`
 }
 
-func (c *call) thisCluster() clusterV3 {
+func (c *apiRequest) thisCluster() clusterV3 {
 	id := c.who.Context.Image().ClusterID()
 	self := c.url("/v3/clusters/" + id)
-	return clusterV3{"KafkaCluster", metadataV3{Self: self, Name: "crn:///kafka=" + id}, id, related{self + "/brokers/"}, related{self + "/brokers"}, related{self + "/topics"}}
+	return clusterV3{"KafkaCluster", metadataV3{Self: self, Name: "crn:///kafka=" + id}, id, relatedLink{self + "/brokers/"}, relatedLink{self + "/brokers"}, relatedLink{self + "/topics"}}
 }
 
-func (c *call) clustersV3() (any, error) {
+func (c *apiRequest) clustersV3() (any, error) {
 	return listV3{"KafkaClusterList", metadataV3{Self: c.url("/v3/clusters")}, []clusterV3{c.thisCluster()}}, nil
 }
 
-func (c *call) clusterV3() (any, error) {
+func (c *apiRequest) clusterV3() (any, error) {
 	_, err := c.checkCluster()
 	return c.thisCluster(), err
 }
 
 // checkCluster returns the id of the cluster, which the path has to name.
-func (c *call) checkCluster() (string, error) {
+func (c *apiRequest) checkCluster() (string, error) {
 	id := c.who.Context.Image().ClusterID()
 	if c.PathValue("cluster") != id {
 		return "", errorf(http.StatusNotFound, "Cluster %.100s cannot be found.", c.PathValue("cluster"))
@@ -225,28 +225,28 @@ func (c *call) checkCluster() (string, error) {
 }
 
 type topicV3 struct {
-	Kind        string     `json:"kind"`
-	Metadata    metadataV3 `json:"metadata"`
-	Cluster     string     `json:"cluster_id"`
-	Name        string     `json:"topic_name"`
-	Internal    bool       `json:"is_internal"`
-	Replication int        `json:"replication_factor"`
-	Count       int        `json:"partitions_count"`
-	Partitions  related    `json:"partitions"`
+	Kind        string      `json:"kind"`
+	Metadata    metadataV3  `json:"metadata"`
+	Cluster     string      `json:"cluster_id"`
+	Name        string      `json:"topic_name"`
+	Internal    bool        `json:"is_internal"`
+	Replication int         `json:"replication_factor"`
+	Count       int         `json:"partitions_count"`
+	Partitions  relatedLink `json:"partitions"`
 }
 
-func (c *call) topicResource(cluster string, t kadm.TopicDetail) topicV3 {
+func (c *apiRequest) topicResource(cluster string, t kadm.TopicDetail) topicV3 {
 	self := c.url("/v3/clusters/" + cluster + "/topics/" + t.Topic)
 	return topicV3{"KafkaTopic", metadataV3{Self: self, Name: "crn:///kafka=" + cluster + "/topic=" + t.Topic}, cluster, t.Topic, t.IsInternal,
-		t.Partitions.NumReplicas(), len(t.Partitions), related{self + "/partitions"}}
+		t.Partitions.NumReplicas(), len(t.Partitions), relatedLink{self + "/partitions"}}
 }
 
-func (c *call) topicsV3() (any, error) {
+func (c *apiRequest) topicsV3() (any, error) {
 	cluster, err := c.checkCluster()
 	if err != nil {
 		return nil, err
 	}
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		all, err := a.ListTopicsWithInternal(ctx)
 		data := []topicV3{}
 		for _, t := range all.Sorted() {
@@ -256,21 +256,21 @@ func (c *call) topicsV3() (any, error) {
 	})
 }
 
-func (c *call) topicV3() (any, error) {
+func (c *apiRequest) topicV3() (any, error) {
 	cluster, err := c.checkCluster()
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.detail()
+	t, err := c.describeTopic()
 	return c.topicResource(cluster, t), err
 }
 
-func (c *call) partitionsV3() (any, error) {
+func (c *apiRequest) partitionsV3() (any, error) {
 	cluster, err := c.checkCluster()
 	if err != nil {
 		return nil, err
 	}
-	t, err := c.detail()
+	t, err := c.describeTopic()
 	if err != nil {
 		return nil, err
 	}
@@ -290,7 +290,7 @@ func (c *call) partitionsV3() (any, error) {
 	return listV3{"KafkaPartitionList", metadataV3{Self: self}, data}, nil
 }
 
-func (c *call) createTopicV3() (any, error) {
+func (c *apiRequest) createTopicV3() (any, error) {
 	cluster, err := c.checkCluster()
 	if err != nil {
 		return nil, err
@@ -308,7 +308,7 @@ func (c *call) createTopicV3() (any, error) {
 	if err := c.decode(&req); err != nil {
 		return nil, err
 	}
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		settings := map[string]*string{}
 		for _, s := range req.Configs {
 			settings[s.Name] = s.Value
@@ -324,21 +324,21 @@ func (c *call) createTopicV3() (any, error) {
 		made := all[req.Name]
 		if err := made.Err; err != nil {
 			if made.ErrMessage != "" {
-				return nil, errorf(public(err).Code, "%s", made.ErrMessage)
+				return nil, errorf(clientError(err).Code, "%s", made.ErrMessage)
 			}
 			return nil, err
 		}
 		t := c.topicResource(cluster, kadm.TopicDetail{Topic: req.Name})
 		t.Count, t.Replication = int(made.NumPartitions), int(made.ReplicationFactor)
-		return created{t}, nil
+		return createdResponse{t}, nil
 	})
 }
 
-func (c *call) deleteTopicV3() (any, error) {
+func (c *apiRequest) deleteTopicV3() (any, error) {
 	if _, err := c.checkCluster(); err != nil {
 		return nil, err
 	}
-	return asking(c, func(ctx context.Context, a *kadm.Client) (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
 		_, err := a.DeleteTopic(ctx, c.PathValue("topic"))
 		return noContent{}, err
 	})

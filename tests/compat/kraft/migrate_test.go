@@ -2,11 +2,13 @@ package kraft_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/migrate"
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -27,7 +29,7 @@ func (c *cluster) checkMigrateCommands() {
 		{"plan", true, 4, []string{"1  Apache Kafka " + release, "2  Barnabas", "CONTROLLER:SASL_SSL", "Obstacles:\n  broker 1: is a controller too", "--import\n\nWhat will be different:"}},
 	} {
 		for _, id := range []int32{1, 2} {
-			args := append(strings.Fields(tt.args), "--timeout", "1m", "--bootstrap-server", c.Brokers[id].Addr)
+			args := append(strings.Fields("migrate "+tt.args), "--timeout", "1m", "--bootstrap-server", c.Brokers[id].Addr)
 			if tt.file {
 				args = append(args, filepath.Join(c.Brokers[1].Options.Dir, "server.properties"))
 			}
@@ -35,7 +37,8 @@ func (c *cluster) checkMigrateCommands() {
 			last := ""
 			c.WaitUntil(fmt.Sprintf("migrate %s at broker %d has exit code %d and says %q", tt.args, id, tt.exit, tt.says), func() bool {
 				var out strings.Builder
-				exit := migrate.Run(args, &out, &out)
+				streams := cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: os.Getenv}
+				exit := cli.Run(args, streams, nodecmd.Commands(args, streams, "test")...)
 				if out.String() != last {
 					last = out.String()
 					c.Logf("barnabas migrate %s: exit code %d\n%s", tt.args, exit, last)

@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Peers connects to the inter-broker listeners of the other brokers.
-type Peers struct {
+// Pool connects to the inter-broker listeners of the other brokers.
+type Pool struct {
 	*request.Context
 	secret *interbroker.Secret
 	dialer atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
@@ -24,12 +24,12 @@ type Peers struct {
 
 // New returns Peers that cannot connect to other brokers until Configure is called. The argument secret is the cluster
 // secret, or nil.
-func New(c *request.Context, secret *interbroker.Secret) *Peers {
-	return &Peers{Context: c, secret: secret}
+func New(c *request.Context, secret *interbroker.Secret) *Pool {
+	return &Pool{Context: c, secret: secret}
 }
 
 // Configure changes how this broker logs in to others from now on. If it returns an error, the old settings stay in force.
-func (p *Peers) Configure(c *config.Config) error {
+func (p *Pool) Configure(c *config.Config) error {
 	l := c.Broker().Listeners.InterBroker()
 	if l == nil {
 		return nil
@@ -43,26 +43,26 @@ func (p *Peers) Configure(c *config.Config) error {
 
 // Dialer returns the dialer for connections to other brokers, with the settings now in force. It is nil if there can be no
 // other brokers.
-func (p *Peers) Dialer() *interbroker.Dialer { return p.dialer.Load() }
+func (p *Pool) Dialer() *interbroker.Dialer { return p.dialer.Load() }
 
-// Exist reports whether there can be other brokers.
-func (p *Peers) Exist() bool { return p.dialer.Load() != nil }
+// IsClustered reports whether there can be other brokers.
+func (p *Pool) IsClustered() bool { return p.dialer.Load() != nil }
 
 // Connect connects to the inter-broker listener of another broker.
-func (p *Peers) Connect(ctx context.Context, id int32) (Connection, error) {
+func (p *Pool) Connect(ctx context.Context, id int32) (Connection, error) {
 	return p.connect(ctx, id, (*interbroker.Dialer).Connect)
 }
 
 // ConnectFor connects to another broker in order to send requests on behalf of a client that has authenticated at this
 // broker.
-func (p *Peers) ConnectFor(ctx context.Context, id int32, who interbroker.Represented) (Connection, error) {
+func (p *Pool) ConnectFor(ctx context.Context, id int32, who interbroker.Represented) (Connection, error) {
 	return p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
 		return d.ConnectFor(ctx, address, who)
 	})
 }
 
 // DialFor is like ConnectFor, but returns the raw connection for use by a Kafka client library.
-func (p *Peers) DialFor(ctx context.Context, id int32, who interbroker.Represented) (conn net.Conn, err error) {
+func (p *Pool) DialFor(ctx context.Context, id int32, who interbroker.Represented) (conn net.Conn, err error) {
 	_, err = p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
 		conn, err = d.DialFor(ctx, address, who)
 		return nil, err
@@ -70,7 +70,7 @@ func (p *Peers) DialFor(ctx context.Context, id int32, who interbroker.Represent
 	return conn, err
 }
 
-func (p *Peers) connect(ctx context.Context, id int32, dial func(*interbroker.Dialer, context.Context, string) (*interbroker.Conn, error)) (Connection, error) {
+func (p *Pool) connect(ctx context.Context, id int32, dial func(*interbroker.Dialer, context.Context, string) (*interbroker.Conn, error)) (Connection, error) {
 	peer, dialer := p.Image().Broker(id), p.dialer.Load()
 	if peer == nil || dialer == nil {
 		return Connection{}, protocol.ErrBrokerNotAvailable
@@ -92,4 +92,4 @@ func (p *Peers) connect(ctx context.Context, id int32, dial func(*interbroker.Di
 }
 
 // Wait waits until all goroutines that send have ended. The caller closes the senders first.
-func (p *Peers) Wait() { p.wg.Wait() }
+func (p *Pool) Wait() { p.wg.Wait() }

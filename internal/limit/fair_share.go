@@ -1,30 +1,30 @@
 // Package limit divides the capacity of a bounded table among the clients that create its entries.
 package limit
 
-// Places counts the entries of a table that clients can fill, and decides whether a client may add more. The field Most
+// FairShare counts the entries of a table that clients can fill, and decides whether a client may add more. The field Most
 // sets the limit. The first Most entries are available to any client, even to a single one. Beyond that there is a reserve
 // of another Most entries, which a client may use only while it holds at most an eighth of the remaining reserve. So a
 // table that one client has filled still has room for hundreds of other clients.
 //
 // Places holds no entries itself. It must be guarded by the lock that guards the table.
-type Places[Client comparable] struct {
-	Most int
+type FairShare[Client comparable] struct {
+	Max int
 
 	taken int
 	of    map[Client]int // entries per client; clients with none are removed
 }
 
 // HasRoom says whether the client may add n entries.
-func (p *Places[Client]) HasRoom(client Client, n int) bool {
-	if n <= 0 || p.taken+n <= p.Most {
+func (p *FairShare[Client]) HasRoom(client Client, n int) bool {
+	if n <= 0 || p.taken+n <= p.Max {
 		return true
 	}
-	free := 2*p.Most - p.taken
+	free := 2*p.Max - p.taken
 	return n <= free && p.of[client]+n <= max(1, free/8)
 }
 
 // Add counts n more entries of the client, or fewer if n is negative.
-func (p *Places[Client]) Add(client Client, n int) {
+func (p *FairShare[Client]) Add(client Client, n int) {
 	if p.of == nil {
 		p.of = map[Client]int{}
 	}
@@ -35,7 +35,7 @@ func (p *Places[Client]) Add(client Client, n int) {
 }
 
 // Take adds an entry if the client has room for it.
-func (p *Places[Client]) Take(client Client) bool {
+func (p *FairShare[Client]) Take(client Client) bool {
 	if !p.HasRoom(client, 1) {
 		return false
 	}
@@ -43,5 +43,5 @@ func (p *Places[Client]) Take(client Client) bool {
 	return true
 }
 
-// Taken returns how many entries there are.
-func (p *Places[Client]) Taken() int { return p.taken }
+// Len returns how many entries there are.
+func (p *FairShare[Client]) Len() int { return p.taken }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestOneClientLeavesRoomForOthers(t *testing.T) {
-	p := Places[string]{Most: 1000}
+	p := FairShare[string]{Max: 1000}
 	fill := func(client string) (n int) {
 		for p.Take(client) {
 			n++
@@ -20,7 +20,7 @@ func TestOneClientLeavesRoomForOthers(t *testing.T) {
 		t.Errorf("the second client has %d entries, want about an eighth of the reserve", n)
 	}
 	for range 20 { // more clients that take all they get
-		fill(string(rune('a' + p.Taken()%20)))
+		fill(string(rune('a' + p.Len()%20)))
 	}
 	if !p.Take("honest") {
 		t.Error("there is no place for another client")
@@ -32,16 +32,16 @@ func TestOneClientLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestSmallTablesHaveAPlaceInReserve(t *testing.T) {
-	p := Places[string]{Most: 1}
+	p := FairShare[string]{Max: 1}
 	if !p.Take("a") || p.Take("a") || !p.Take("b") || p.Take("c") {
-		t.Errorf("%d places of a table of one are taken", p.Taken())
+		t.Errorf("%d places of a table of one are taken", p.Len())
 	}
 }
 
 func TestPlacesAreNeverMoreThanTwiceTheBound(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
-	p, has := Places[int]{Most: 50}, map[int]int{}
+	p, has := FairShare[int]{Max: 50}, map[int]int{}
 	for range 10_000 {
 		client, n := r.IntN(30), 1+r.IntN(5)
 		if r.IntN(3) == 0 {
@@ -56,14 +56,14 @@ func TestPlacesAreNeverMoreThanTwiceTheBound(t *testing.T) {
 		for _, n := range has {
 			sum += n
 		}
-		if p.Taken() != sum || sum > 100 {
-			t.Fatalf("seed %d: %d taken, %d by count", seed, p.Taken(), sum)
+		if p.Len() != sum || sum > 100 {
+			t.Fatalf("seed %d: %d taken, %d by count", seed, p.Len(), sum)
 		}
 	}
 	for client, n := range has {
 		p.Add(client, -n)
 	}
-	if p.Taken() != 0 || len(p.of) != 0 {
-		t.Fatalf("seed %d: %d places and %d clients are left", seed, p.Taken(), len(p.of))
+	if p.Len() != 0 || len(p.of) != 0 {
+		t.Fatalf("seed %d: %d places and %d clients are left", seed, p.Len(), len(p.of))
 	}
 }

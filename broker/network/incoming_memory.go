@@ -16,18 +16,18 @@ const largeRequest = 1 << 20
 // retries.
 const maxArrival = 5 * time.Second
 
-// lane identifies one of the memory pools for requests that are still being received; see [arrivals].
-type lane int
+// arrivalPool identifies one of the memory pools for requests that are still being received; see [incomingMemory].
+type arrivalPool int
 
 const (
-	mediumLane    lane = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
-	largeLane                 // larger requests
-	slowLane                  // requests that have taken longer than maxArrival
-	oversizedLane             // holds one slow request that is too large for its client's half of slowLane
+	mediumLane    arrivalPool = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
+	largeLane                        // larger requests
+	slowLane                         // requests that have taken longer than maxArrival
+	oversizedLane                    // holds one slow request that is too large for its client's half of slowLane
 	lanes
 )
 
-// arrivals limits the memory of requests that do not fit their connection's buffer, from the moment that the buffer has to
+// incomingMemory limits the memory of requests that do not fit their connection's buffer, from the moment that the buffer has to
 // grow until the handler returns.
 //
 // A request reserves its whole size at once, in mediumLane or largeLane, and is not read while it waits for that. It never
@@ -39,29 +39,29 @@ const (
 // request moves to slowLane or oversizedLane, where it may stay for any time. If there is no room there, its connection is
 // closed. Nothing waits for these two lanes, and the requests in them are never displaced, so slow clients always make
 // progress.
-type arrivals struct {
+type incomingMemory struct {
 	pools   [lanes]*MemoryPool
 	limited bool         // the process has a memory limit
 	waiting atomic.Int32 // connections that are reserving memory
 }
 
-func newArrivals(processLimit int64) *arrivals {
-	a := &arrivals{limited: processLimit < math.MaxInt64}
+func newArrivals(processLimit int64) *incomingMemory {
+	a := &incomingMemory{limited: processLimit < math.MaxInt64}
 	for l, limit := range [lanes]int64{mediumLane: processLimit / 8, largeLane: processLimit / 4, slowLane: processLimit / 4} {
 		a.pools[l] = newMemoryPool(limit, 0)
 	}
 	return a
 }
 
-// arrival is the reservation of one connection.
+// incomingReservation is the reservation of one connection.
 //
 // Invariant: while there is a reservation, Conn.buf holds nothing but the frame that it is for.
 //
 // Lock order: Server.mu, then mu, then MemoryPool.mu.
-type arrival struct {
+type incomingReservation struct {
 	mu    sync.Mutex
 	size  int64 // bytes, 0 if nothing is reserved; only the reading goroutine writes it, and reads it without mu
-	lane  lane
+	lane  arrivalPool
 	since int64 // Server.coarseNow when the memory was reserved
 }
 
@@ -96,7 +96,7 @@ func (c *Conn) admitArrival(size int) error {
 	s.arrivals.pools[l].acquire(memory)
 	s.arrivals.waiting.Add(-1)
 	if c.gate != nil {
-		c.gate.Delayed(time.Since(began))
+		c.gate.AddDelay(time.Since(began))
 	}
 	c.arrival.mu.Lock()
 	defer c.arrival.mu.Unlock()

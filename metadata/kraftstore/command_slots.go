@@ -42,25 +42,25 @@ func senderOf(ctx context.Context, otherwise sender) sender {
 	return s
 }
 
-// turns shares out the slots for commands. It is safe for concurrent use.
-type turns struct {
+// commandSlots shares out the slots for commands. It is safe for concurrent use.
+type commandSlots struct {
 	all chan struct{} // semaphore: one element per client command in flight
 
 	mu     sync.Mutex
-	shares map[sender]*share // Invariant: only senders with a command that runs or waits
+	shares map[sender]*slotShare // Invariant: only senders with a command that runs or waits
 }
 
-type share struct {
+type slotShare struct {
 	slots    chan struct{} // semaphore
-	commands int           // that run or wait; guarded by turns.mu
+	commands int           // that run or wait; guarded by commandSlots.mu
 }
 
-func newTurns() *turns {
-	return &turns{all: make(chan struct{}, maxCommands), shares: map[sender]*share{}}
+func newTurns() *commandSlots {
+	return &commandSlots{all: make(chan struct{}, maxCommands), shares: map[sender]*slotShare{}}
 }
 
-// take waits for a slot, and returns the function that frees it. It returns false if ctx ends first.
-func (t *turns) take(ctx context.Context, from sender) (free func(), ok bool) {
+// acquire waits for a slot, and returns the function that frees it. It returns false if ctx ends first.
+func (t *commandSlots) acquire(ctx context.Context, from sender) (free func(), ok bool) {
 	own := t.count(from, 1)
 	if !acquire(ctx, own) {
 		t.count(from, -1)
@@ -78,12 +78,12 @@ func (t *turns) take(ctx context.Context, from sender) (free func(), ok bool) {
 }
 
 // count adds n to the commands of a sender, and returns its semaphore.
-func (t *turns) count(from sender, n int) chan struct{} {
+func (t *commandSlots) count(from sender, n int) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.shares[from]
 	if s == nil {
-		s = &share{slots: make(chan struct{}, maxSenderCommands)}
+		s = &slotShare{slots: make(chan struct{}, maxSenderCommands)}
 		t.shares[from] = s
 	}
 	if s.commands += n; s.commands == 0 {

@@ -54,8 +54,8 @@ type Options struct {
 	NoSync bool
 }
 
-// Server is a running broker, together with its logs and its metadata store.
-type Server struct {
+// Node is a running broker, together with its logs and its metadata store.
+type Node struct {
 	logger  *slog.Logger
 	forming func()
 	noSync  bool
@@ -66,7 +66,7 @@ type Server struct {
 	failed  chan error    // receives the first fatal error; has room for one
 	done    chan struct{} // closed by Close
 
-	cluster *cluster           // connections to the other nodes of an embedded store; nil if there are none
+	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	producerState *log.ProducerStateConfig // read by all logs
@@ -74,7 +74,7 @@ type Server struct {
 }
 
 // Open starts a broker and returns once it serves clients.
-func Open(ctx context.Context, opts Options) (_ *Server, err error) {
+func Open(ctx context.Context, opts Options) (_ *Node, err error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -83,7 +83,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 	}
 	named := func(name string) *slog.Logger { return opts.Loggers.Logger(name, opts.Logger.Handler()) }
 	c, b := opts.Config, opts.Config.Broker()
-	s := &Server{logger: opts.Logger, forming: opts.Forming, noSync: opts.NoSync, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
+	s := &Node{logger: opts.Logger, forming: opts.Forming, noSync: opts.NoSync, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
 	s.configure(c)
 	metadataDir := "" // directory of the embedded store; empty with any other store
 	if b.ZooKeeper.Connect == "" {
@@ -191,7 +191,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 		s.auditControllerListener(b.Audit)
 		return s, nil
 	}
-	scramPepper, err := pepper(secretsDir, !opts.NoSync)
+	scramPepper, err := loadOrCreatePepper(secretsDir, !opts.NoSync)
 	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
 		opts.Logger.Warn("Cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
 	}
@@ -219,7 +219,7 @@ func Open(ctx context.Context, opts Options) (_ *Server, err error) {
 
 // configure passes the dynamic settings for producer id expiration and compaction on to package log. It is called at startup
 // and after each configuration change.
-func (s *Server) configure(c *config.Config) {
+func (s *Node) configure(c *config.Config) {
 	s.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
 	if s.logs == nil || s.logs.Cleaner() == nil {
 		return
@@ -233,7 +233,7 @@ func (s *Server) configure(c *config.Config) {
 
 // directoryID returns the id of the first usable data directory, for a new metadata store. The
 // store is in that directory, unless metadata.log.dir names another.
-func (s *Server) directoryID() protocol.UUID {
+func (s *Node) directoryID() protocol.UUID {
 	for _, d := range s.logs.Dirs() {
 		if d.Err == nil {
 			return d.ID
@@ -278,9 +278,9 @@ func knownNodeID(b *config.Broker) int32 {
 // Failed returns a channel that receives a fatal error: the metadata log cannot be written, or no
 // data directory is left. The caller then has to close the server and end the process, as Apache's
 // broker does.
-func (s *Server) Failed() <-chan error { return s.failed }
+func (s *Node) Failed() <-chan error { return s.failed }
 
-func (s *Server) fail(err error) {
+func (s *Node) fail(err error) {
 	select {
 	case s.failed <- err:
 	default:
@@ -288,13 +288,13 @@ func (s *Server) fail(err error) {
 }
 
 // Broker returns the running broker, or nil on a node that is only a controller.
-func (s *Server) Broker() *broker.Broker { return s.broker }
+func (s *Node) Broker() *broker.Broker { return s.broker }
 
 // Store returns the metadata store.
-func (s *Server) Store() metadata.Store { return s.store }
+func (s *Node) Store() metadata.Store { return s.store }
 
 // NodeID is the broker's id.
-func (s *Server) NodeID() int32 { return s.logs.NodeID() }
+func (s *Node) NodeID() int32 { return s.logs.NodeID() }
 
 // Notes returns the remarks about a configuration that the operator should see at startup. On a standalone node, which no
 // other broker can join, they include the replication factors that can never be reached.
@@ -312,16 +312,16 @@ func EffectiveConfig(c *config.Config) string {
 }
 
 // Close stops the broker and records a clean shutdown. If ctx ends first, the next start has to run recovery.
-func (s *Server) Close(ctx context.Context) error {
+func (s *Node) Close(ctx context.Context) error {
 	return s.close(ctx, func() error { return s.logs.Close(ctx) })
 }
 
 // Discard is Close for a test broker that removes its data directories next. It does not complete the files of the logs.
-func (s *Server) Discard(ctx context.Context) error {
+func (s *Node) Discard(ctx context.Context) error {
 	return s.close(ctx, func() error { return s.logs.Discard() })
 }
 
-func (s *Server) close(ctx context.Context, closeLogs func() error) error {
+func (s *Node) close(ctx context.Context, closeLogs func() error) error {
 	if s.closed {
 		return nil
 	}

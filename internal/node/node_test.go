@@ -28,7 +28,7 @@ func TestADataDirectoryThatCannotBeMadeIsOffline(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	open := func(dirs string) (*node.Server, error) {
+	open := func(dirs string) (*node.Node, error) {
 		c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dirs, "barnabas.admin.listener="}})
 		if err != nil {
 			t.Fatal(err)

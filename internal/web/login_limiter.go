@@ -15,23 +15,23 @@ const (
 	maxGuesses    = 10_000
 )
 
-// guess is the key under which failed logins are counted: a client network and a user. An empty user means all users.
-type guess struct {
+// loginAttemptKey is the key under which failed logins are counted: a client network and a user. An empty user means all users.
+type loginAttemptKey struct {
 	network netip.Addr
 	user    string
 }
 
-// guesses limits how fast passwords can be tried. Each failed login adds a fixed amount of time to its key's debt, and the
+// loginLimiter limits how fast passwords can be tried. Each failed login adds a fixed amount of time to its key's debt, and the
 // debt shrinks as time passes. While the debt is too high, logins are refused without checking the password. The zero value
 // is ready to use.
-type guesses struct {
+type loginLimiter struct {
 	mu    sync.Mutex
-	until map[guess]time.Time
+	until map[loginAttemptKey]time.Time
 }
 
-// begin counts a login attempt as failed in advance; see succeeded. If the client is over its limit, begin counts nothing
+// countAttempt counts a login attempt as failed in advance; see refundAttempt. If the client is over its limit, begin counts nothing
 // and returns how long the client must wait.
-func (g *guesses) begin(network netip.Addr, user string, now time.Time) (wait time.Duration) {
+func (g *loginLimiter) countAttempt(network netip.Addr, user string, now time.Time) (wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if wait = g.wait(network, user, now); wait <= 0 {
@@ -44,59 +44,61 @@ func (g *guesses) begin(network netip.Addr, user string, now time.Time) (wait ti
 // refusal. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
 // with an old password locks the user out. If the login succeeds, the caller must call the returned function. The argument
 // credentials must not equal any user name, because both are used as keys in the same map.
-func (g *guesses) beginOnce(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
+func (g *loginLimiter) beginOnce(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	same := guess{network, credentials}
+	same := loginAttemptKey{network, credentials}
 	if wait = g.wait(network, user, now); wait > 0 || g.debt(same, now) > 0 {
 		return wait, func(time.Time) {}
 	}
 	g.count(network, user, now)
 	g.add(same, guessInterval, now)
 	return 0, func(now time.Time) {
-		g.succeeded(network, user, now)
+		g.refundAttempt(network, user, now)
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		delete(g.until, same)
 	}
 }
 
-func (g *guesses) wait(network netip.Addr, user string, now time.Time) time.Duration {
-	one, all := g.debt(guess{network, user}, now), g.debt(guess{network: network}, now)
+func (g *loginLimiter) wait(network netip.Addr, user string, now time.Time) time.Duration {
+	one, all := g.debt(loginAttemptKey{network, user}, now), g.debt(loginAttemptKey{network: network}, now)
 	return max(0, one-(guessBurst-1)*guessInterval, all-(guessBurst*networkFactor-1)*guessInterval/networkFactor)
 }
 
-func (g *guesses) count(network netip.Addr, user string, now time.Time) {
+func (g *loginLimiter) count(network netip.Addr, user string, now time.Time) {
 	if len(g.until) >= maxGuesses {
 		g.prune(now)
 	}
-	g.add(guess{network, user}, guessInterval, now)
-	g.add(guess{network: network}, guessInterval/networkFactor, now)
+	g.add(loginAttemptKey{network, user}, guessInterval, now)
+	g.add(loginAttemptKey{network: network}, guessInterval/networkFactor, now)
 }
 
-// succeeded undoes the count made by begin, for a login that did not fail.
-func (g *guesses) succeeded(network netip.Addr, user string, now time.Time) {
+// refundAttempt undoes the count made by begin, for a login that did not fail.
+func (g *loginLimiter) refundAttempt(network netip.Addr, user string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.add(guess{network, user}, -guessInterval, now)
-	g.add(guess{network: network}, -guessInterval/networkFactor, now)
+	g.add(loginAttemptKey{network, user}, -guessInterval, now)
+	g.add(loginAttemptKey{network: network}, -guessInterval/networkFactor, now)
 }
 
-func (g *guesses) debt(key guess, now time.Time) time.Duration { return max(0, g.until[key].Sub(now)) }
+func (g *loginLimiter) debt(key loginAttemptKey, now time.Time) time.Duration {
+	return max(0, g.until[key].Sub(now))
+}
 
-func (g *guesses) add(key guess, d time.Duration, now time.Time) {
+func (g *loginLimiter) add(key loginAttemptKey, d time.Duration, now time.Time) {
 	if d += g.debt(key, now); d <= 0 {
 		delete(g.until, key)
 		return
 	}
 	if g.until == nil {
-		g.until = map[guess]time.Time{}
+		g.until = map[loginAttemptKey]time.Time{}
 	}
 	g.until[key] = now.Add(d)
 }
 
 // prune shrinks the map to 90% of maxGuesses. It removes keys without debt first, then those with the smallest debt.
-func (g *guesses) prune(now time.Time) {
+func (g *loginLimiter) prune(now time.Time) {
 	for least := time.Duration(0); len(g.until) > maxGuesses*9/10; least = 2*least + guessInterval/networkFactor {
 		for key, until := range g.until {
 			if until.Sub(now) <= least {

@@ -12,9 +12,9 @@ func origin(listener, address string) Origin {
 }
 
 func TestTurnsAreSharedOutByOrigin(t *testing.T) {
-	turns := NewTurns(1, 3)
+	turns := NewFairSemaphore(1, 3)
 	flood, honest, other := origin("A", "10.0.0.1"), origin("A", "10.0.0.2"), origin("B", "10.0.0.1")
-	if !turns.Take(flood) {
+	if !turns.Acquire(flood) {
 		t.Fatal("a free turn was refused")
 	}
 	type caller struct {
@@ -23,7 +23,7 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 	}
 	var waiting []caller
 	enter := func(name string, from Origin) {
-		if turn := turns.enter(from); turn != nil {
+		if turn := turns.enqueue(from); turn != nil {
 			waiting = append(waiting, caller{name, turn})
 		}
 	}
@@ -35,7 +35,7 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 	enter("honest", honest)
 	var served []string
 	for range 6 {
-		turns.Give()
+		turns.Release()
 		i := slices.IndexFunc(waiting, func(c caller) bool {
 			select {
 			case <-c.turn:
@@ -53,30 +53,30 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 	if got := strings.Join(served, ", "); got != "flood, honest, other listener, flood, honest, flood" {
 		t.Errorf("served in the order %s", got)
 	}
-	turns.Give()
-	if turns.Taken() != 0 || len(turns.waiting) != 0 || !turns.Take(flood) {
+	turns.Release()
+	if turns.InUse() != 0 || len(turns.waiting) != 0 || !turns.Acquire(flood) {
 		t.Error("a turn got lost")
 	}
 }
 
 // A machine with IPv6 may take any address of its network.
 func TestAddressesOfOneNetworkAreOneOrigin(t *testing.T) {
-	turns := NewTurns(1, 3)
-	turns.Take(origin("A", "2001:db8::1"))
+	turns := NewFairSemaphore(1, 3)
+	turns.Acquire(origin("A", "2001:db8::1"))
 	for i, address := range []string{"2001:db8::1", "2001:db8::2", "2001:db8::ffff:3"} {
-		if turns.enter(origin("A", address)) == nil {
+		if turns.enqueue(origin("A", address)) == nil {
 			t.Errorf("caller %d may not wait", i)
 		}
 	}
-	if turns.enter(origin("A", "2001:db8::4")) != nil {
+	if turns.enqueue(origin("A", "2001:db8::4")) != nil {
 		t.Error("another address of the network lets more callers wait")
 	}
-	other := turns.enter(origin("A", "2001:db8:0:1::1"))
+	other := turns.enqueue(origin("A", "2001:db8:0:1::1"))
 	if other == nil {
 		t.Fatal("a caller of another network may not wait")
 	}
-	turns.Give()
-	turns.Give()
+	turns.Release()
+	turns.Release()
 	select {
 	case <-other:
 	default:

@@ -32,7 +32,7 @@ func TestCopyingComesDownToItsBound(t *testing.T) {
 }
 
 func TestEvenAllowsNoBurstAndFollowsTheRate(t *testing.T) {
-	var e Even
+	var e SmoothLimiter
 	began := time.Now()
 	now := began
 	for copied := int64(0); copied < 10e6; copied += 100e3 {

@@ -14,10 +14,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// director sends the controller's decisions to one other broker: what its replicas have to do, which brokers are alive, and
+// brokerUpdater sends the controller's decisions to one other broker: what its replicas have to do, which brokers are alive, and
 // which broker leads each partition. It sends the difference between the newest image and the last image that the broker
 // acknowledged. It runs until the broker is gone.
-type director struct {
+type brokerUpdater struct {
 	store  *Store
 	broker *metadata.Broker // the receiving broker's registration
 	epoch  int32            // the controller epoch in which this director was started
@@ -47,7 +47,7 @@ func (s *Store) keepDirectors() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		d := &director{store: s, broker: b, epoch: image.ControllerEpoch(), wake: make(chan struct{}, 1), cancel: cancel}
+		d := &brokerUpdater{store: s, broker: b, epoch: image.ControllerEpoch(), wake: make(chan struct{}, 1), cancel: cancel}
 		s.directors[b.ID] = d
 		s.wg.Go(func() { d.run(ctx) })
 	}
@@ -64,7 +64,7 @@ func (s *Store) wakeDirectors() {
 }
 
 // run sends changes until ctx ends or another controller has taken over.
-func (d *director) run(ctx context.Context) {
+func (d *brokerUpdater) run(ctx context.Context) {
 	sent := metadata.EmptyImage()
 	var conn Conn
 	defer func() {
@@ -73,7 +73,7 @@ func (d *director) run(ctx context.Context) {
 		}
 	}()
 	for failures := 0; ctx.Err() == nil; {
-		image, deletions, pending := d.store.undelivered(d.broker.ID)
+		image, deletions, pending := d.store.pendingUpdates(d.broker.ID)
 		if image.ControllerID() != d.store.opts.NodeID || image.ControllerEpoch() != d.epoch {
 			return
 		}
@@ -111,13 +111,13 @@ func (d *director) run(ctx context.Context) {
 		}
 		failures, sent = 0, image
 		d.taken.Store(image.Version())
-		d.store.delivered(d.broker.ID, image.Version(), deletions)
+		d.store.markDelivered(d.broker.ID, image.Version(), deletions)
 	}
 }
 
 // send sends a change to the broker. The first time, UpdateMetadata goes before LeaderAndIsr, so that the broker knows the
 // other brokers before it has to follow them.
-func (d *director) send(ctx context.Context, conn Conn, delta *metadata.Delta, deletions []*metadata.Topic) error {
+func (d *brokerUpdater) send(ctx context.Context, conn Conn, delta *metadata.Delta, deletions []*metadata.Topic) error {
 	commands := delta.ReplicaCommands(d.broker.ID)
 	requests := []kmsg.Request{leaderAndISRRequest(delta.After, d.broker.Epoch, commands), updateMetadataRequest(delta, d.broker.Epoch),
 		stopReplicaRequest(delta.After, d.broker.Epoch, commands, deletions)}
@@ -255,9 +255,9 @@ func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []met
 	return r
 }
 
-// undelivered returns the newest image and two lists of deleted topics: those whose replicas the broker may still have,
+// pendingUpdates returns the newest image and two lists of deleted topics: those whose replicas the broker may still have,
 // and all those whose znodes still exist.
-func (s *Store) undelivered(broker int32) (image *metadata.Image, topics, pending []*metadata.Topic) {
+func (s *Store) pendingUpdates(broker int32) (image *metadata.Image, topics, pending []*metadata.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.deletions {
@@ -269,8 +269,8 @@ func (s *Store) undelivered(broker int32) (image *metadata.Image, topics, pendin
 	return s.Image(), topics, pending
 }
 
-// delivered records that a broker has acknowledged an image and has deleted its replicas of the given topics.
-func (s *Store) delivered(broker int32, version int64, topics []*metadata.Topic) {
+// markDelivered records that a broker has acknowledged an image and has deleted its replicas of the given topics.
+func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.progress)
@@ -278,7 +278,7 @@ func (s *Store) delivered(broker int32, version int64, topics []*metadata.Topic)
 	if !s.leads.Load() {
 		return
 	}
-	s.controller.Serves(broker, version)
+	s.controller.NoteServedVersion(broker, version)
 	for _, t := range topics {
 		d := s.deletions[t.Name]
 		if d == nil || d.topic != t {

@@ -17,43 +17,43 @@ import (
 // authorized. A node that accepts a Raft connection also opens one connection in the opposite direction, so that a new
 // leader learns the logins of all its followers.
 
-// rights tracks the logins of the other nodes, and the connections that this node has opened to them.
-type rights struct {
+// peerAccess tracks the logins of the other nodes, and the connections that this node has opened to them.
+type peerAccess struct {
 	mu     sync.Mutex
-	logins map[string]allowed // by the node's name; a node that has not connected yet has none
-	opened map[*watched]struct{}
+	logins map[string]incomingConn // by the node's name; a node that has not connected yet has none
+	opened map[*outgoingConn]struct{}
 	shown  map[string]time.Time // by node name: when this node last connected there to show its own login
 }
 
-// allowed is a connection that another node has opened. Its Allowed method returns an error once that node's login is no
+// incomingConn is a connection that another node has opened. Its Allowed method returns an error once that node's login is no
 // longer authorized.
-type allowed interface{ Allowed() error }
+type incomingConn interface{ Allowed() error }
 
-// watched is a connection to another node that is closed when that node is no longer authorized.
-type watched struct {
+// outgoingConn is a connection to another node that is closed when that node is no longer authorized.
+type outgoingConn struct {
 	net.Conn
 	name   string
-	rights *rights
+	rights *peerAccess
 }
 
-// note remembers the login of a node that has connected.
-func (r *rights) note(name string, conn net.Conn) {
-	login, ok := conn.(allowed)
+// noteLogin remembers the login of a node that has connected.
+func (r *peerAccess) noteLogin(name string, conn net.Conn) {
+	login, ok := conn.(incomingConn)
 	if !ok {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.logins == nil {
-		r.logins = map[string]allowed{}
+		r.logins = map[string]incomingConn{}
 	}
 	r.logins[name] = login
 }
 
 var errNotAllowed = errors.New("it is no longer authorized to act as a cluster node")
 
-// of returns an error if a node may no longer act for the cluster.
-func (r *rights) of(name string) error {
+// checkAllowed returns an error if a node may no longer act for the cluster.
+func (r *peerAccess) checkAllowed(name string) error {
 	r.mu.Lock()
 	login := r.logins[name]
 	r.mu.Unlock()
@@ -67,19 +67,19 @@ func (r *rights) of(name string) error {
 }
 
 // watch wraps and registers a connection that this node has opened, so that recheck can close it.
-func (r *rights) watch(name string, conn net.Conn) net.Conn {
-	w := &watched{Conn: conn, name: name, rights: r}
+func (r *peerAccess) watch(name string, conn net.Conn) net.Conn {
+	w := &outgoingConn{Conn: conn, name: name, rights: r}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.opened == nil {
-		r.opened = map[*watched]struct{}{}
+		r.opened = map[*outgoingConn]struct{}{}
 	}
 	r.opened[w] = struct{}{}
 	return w
 }
 
 // Close implements net.Conn.
-func (w *watched) Close() error {
+func (w *outgoingConn) Close() error {
 	w.rights.mu.Lock()
 	delete(w.rights.opened, w)
 	w.rights.mu.Unlock()
@@ -87,22 +87,22 @@ func (w *watched) Close() error {
 }
 
 // Expiring reports whether the connection will be closed soon; see [Network].
-func (w *watched) Expiring() bool {
+func (w *outgoingConn) Expiring() bool {
 	session, ok := w.Conn.(interface{ Expiring() bool })
 	return ok && session.Expiring()
 }
 
 // recheck closes the connections to nodes that may no longer act for the cluster, and returns the names of these nodes.
-func (r *rights) recheck() (refused map[string]error) {
+func (r *peerAccess) recheck() (refused map[string]error) {
 	r.mu.Lock()
-	names := map[string][]*watched{}
+	names := map[string][]*outgoingConn{}
 	for w := range r.opened {
 		names[w.name] = append(names[w.name], w)
 	}
 	r.mu.Unlock()
 	refused = map[string]error{}
 	for name, conns := range names {
-		err := r.of(name)
+		err := r.checkAllowed(name)
 		if err == nil {
 			continue
 		}
@@ -130,7 +130,7 @@ func (s *Store) Recheck() {
 const showPause = time.Second
 
 // mayShow reports whether showLogin may connect to the named node now, which is at most once per showPause.
-func (r *rights) mayShow(name string) bool {
+func (r *peerAccess) mayShow(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.shown == nil {
@@ -155,7 +155,7 @@ func (s *Store) showLogin(name string) {
 			s.links.wg.Go(func() {
 				ctx, cancel := context.WithTimeout(s.links.ctx, helloTimeout)
 				defer cancel()
-				s.greet(ctx, string(server.Address))
+				s.sendHello(ctx, string(server.Address))
 			})
 		}
 	}

@@ -19,37 +19,37 @@ const (
 	serveTimeout = 5 * time.Second
 )
 
-// committed identifies a committed entry of the Raft log.
-type committed struct {
+// committedEntry identifies a committed entry of the Raft log.
+type committedEntry struct {
 	index, term uint64
 }
 
-// audience runs on the leader and tracks which image version each of the other nodes serves. A node serves a version once it
+// applyTracker runs on the leader and tracks which image version each of the other nodes serves. A node serves a version once it
 // has applied it and shows it to clients. The audience notifies the nodes of each committed entry at once, so that the
 // answer to a command can wait until every live broker serves the change. A client that then queries another broker sees the
 // effect.
-type audience struct {
+type applyTracker struct {
 	store *Store
 
 	mu      sync.Mutex
-	newest  committed // the last entry passed to audience.tell
+	newest  committedEntry // the last entry passed to applyTracker.announceCommit
 	members map[raft.ServerID]*member
 	changed chan struct{} // closed and replaced when a member makes progress
 }
 
 type member struct {
-	newest committed // the newest entry that the node must be notified of
+	newest committedEntry // the newest entry that the node must be notified of
 	served uint64
 	busy   bool // a goroutine is running keepTelling for this node
 	slow   bool // responses do not wait for this node
 }
 
-func newAudience(s *Store) *audience {
-	return &audience{store: s, members: map[raft.ServerID]*member{}, changed: make(chan struct{})}
+func newAudience(s *Store) *applyTracker {
+	return &applyTracker{store: s, members: map[raft.ServerID]*member{}, changed: make(chan struct{})}
 }
 
-// others returns all servers except this one.
-func (s *Store) others() []raft.Server {
+// otherServers returns all servers except this one.
+func (s *Store) otherServers() []raft.Server {
 	var others []raft.Server
 	for _, server := range s.servers() {
 		if server.ID != s.serverID() {
@@ -59,13 +59,13 @@ func (s *Store) others() []raft.Server {
 	return others
 }
 
-// tell informs every other node of a committed entry at once. Raft itself does so only with the next entry, or after its
+// announceCommit informs every other node of a committed entry at once. Raft itself does so only with the next entry, or after its
 // commit timeout.
-func (a *audience) tell(c committed) {
+func (a *applyTracker) announceCommit(c committedEntry) {
 	a.mu.Lock()
 	a.newest = c
 	a.mu.Unlock()
-	for _, server := range a.store.others() {
+	for _, server := range a.store.otherServers() {
 		a.mu.Lock()
 		m := a.members[server.ID]
 		if m == nil {
@@ -84,18 +84,18 @@ func (a *audience) tell(c committed) {
 	}
 }
 
-// greet notifies a node that has just started of the newest committed entry.
-func (a *audience) greet(id raft.ServerID) {
+// announceToNewNode notifies a node that has just started of the newest committed entry.
+func (a *applyTracker) announceToNewNode(id raft.ServerID) {
 	a.mu.Lock()
 	delete(a.members, id)
 	c := a.newest
 	a.mu.Unlock()
 	if c.index > 0 {
-		a.tell(c)
+		a.announceCommit(c)
 	}
 }
 
-func (a *audience) keepTelling(server raft.Server, m *member) {
+func (a *applyTracker) keepTelling(server raft.Server, m *member) {
 	for {
 		a.mu.Lock()
 		c := m.newest
@@ -119,19 +119,19 @@ func (a *audience) keepTelling(server raft.Server, m *member) {
 	}
 }
 
-// report passes to the controller the image version that each other broker serves.
-func (a *audience) report(c *decider) {
+// reportVersions passes to the controller the image version that each other broker serves.
+func (a *applyTracker) reportVersions(c *decider) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, m := range a.members {
 		node, _ := nodeOf(id)
-		c.Serves(node, int64(m.served))
+		c.NoteServedVersion(node, int64(m.served))
 	}
 }
 
 // wait returns when every live broker serves the version, or after audiencePatience.
-func (a *audience) wait(version uint64) {
-	others := a.store.others()
+func (a *applyTracker) wait(version uint64) {
+	others := a.store.otherServers()
 	if len(others) == 0 {
 		return
 	}
@@ -168,7 +168,7 @@ func (a *audience) wait(version uint64) {
 }
 
 // tellOne notifies a node that an entry is committed, and waits until the node has applied it.
-func (s *Store) tellOne(server raft.Server, c committed) (version uint64, err error) {
+func (s *Store) tellOne(server raft.Server, c committedEntry) (version uint64, err error) {
 	// This is the message that Raft's leader would send anyway. The entry is committed and belongs to a term in which this
 	// node led, so the message stays valid even if the leader changes. A follower that lacks the entry rejects it.
 	self := s.network.EncodePeer(s.serverID(), s.network.LocalAddr())
@@ -180,7 +180,7 @@ func (s *Store) tellOne(server raft.Server, c committed) (version uint64, err er
 	if err := s.network.AppendEntries(server.ID, server.Address, notice, &resp); err != nil {
 		return 0, err
 	}
-	s.contacts.heard(server.ID, c.term, resp.LastLog)
+	s.contacts.recordResponse(server.ID, c.term, resp.LastLog)
 	ctx, cancel := context.WithTimeout(s.links.ctx, serveTimeout)
 	defer cancel()
 	wanted := int64(c.index)

@@ -25,10 +25,10 @@ type Origin struct {
 	Address   netip.Addr
 }
 
-// Turns is a fair semaphore that limits how many callers do costly work for clients at a time. A turn is one of its
+// FairSemaphore is a fair semaphore that limits how many callers do costly work for clients at a time. A turn is one of its
 // slots. Origins with waiting callers are served round-robin, so a flood from one address delays only the clients with the
 // same address and listener.
-type Turns struct {
+type FairSemaphore struct {
 	maxWaiting int // limit on waiting callers per origin
 
 	mu      sync.Mutex
@@ -38,14 +38,14 @@ type Turns struct {
 	order   []Origin                   // origins that have waiting callers, in the order in which they are served
 }
 
-// NewTurns returns a Turns that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
-func NewTurns(callers, maxWaiting int) *Turns {
-	return &Turns{free: callers, maxWaiting: maxWaiting, waiting: map[Origin][]chan struct{}{}}
+// NewFairSemaphore returns a Turns that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
+func NewFairSemaphore(callers, maxWaiting int) *FairSemaphore {
+	return &FairSemaphore{free: callers, maxWaiting: maxWaiting, waiting: map[Origin][]chan struct{}{}}
 }
 
-// Take waits for a turn. It returns false at once if too many callers of the origin wait already.
-func (t *Turns) Take(from Origin) bool {
-	turn := t.enter(from)
+// Acquire waits for a turn. It returns false at once if too many callers of the origin wait already.
+func (t *FairSemaphore) Acquire(from Origin) bool {
+	turn := t.enqueue(from)
 	if turn == nil {
 		return false
 	}
@@ -53,8 +53,8 @@ func (t *Turns) Take(from Origin) bool {
 	return true
 }
 
-// enter returns a channel that is closed when the turn comes; nil if too many wait.
-func (t *Turns) enter(from Origin) chan struct{} {
+// enqueue returns a channel that is closed when the turn comes; nil if too many wait.
+func (t *FairSemaphore) enqueue(from Origin) chan struct{} {
 	from.Address = NetworkOf(from.Address)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,9 +76,9 @@ func (t *Turns) enter(from Origin) chan struct{} {
 	return turn
 }
 
-// Give releases a slot. If callers are waiting, the slot goes to the oldest caller of the first origin in t.order. That
+// Release releases a slot. If callers are waiting, the slot goes to the oldest caller of the first origin in t.order. That
 // origin then moves to the end of t.order if it has more callers.
-func (t *Turns) Give() {
+func (t *FairSemaphore) Release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.order) == 0 {
@@ -98,15 +98,15 @@ func (t *Turns) Give() {
 	t.order = append(t.order, from)
 }
 
-// Taken returns how many callers have a turn.
-func (t *Turns) Taken() int {
+// InUse returns how many callers have a turn.
+func (t *FairSemaphore) InUse() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.taken
 }
 
 // Waiting returns how many callers wait for a turn.
-func (t *Turns) Waiting() (n int) {
+func (t *FairSemaphore) Waiting() (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, callers := range t.waiting {

@@ -10,40 +10,40 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
-// Repeats rate-limits repeated log lines. It lets the same line pass at most once per the interval Every, and reports how
+// LogLimiter rate-limits repeated log lines. It lets the same line pass at most once per the interval Every, and reports how
 // many repetitions were omitted since the last one. It tracks a bounded number of lines, and each client gets a share of
 // that number. If a client has used up its share, all its further lines of one kind count as the same line. The zero value
 // lets every line pass.
-type Repeats struct {
+type LogLimiter struct {
 	Every time.Duration // minimum time before the same line is written again
 	Most  int           // limit on the different lines tracked per client; the limit for all clients is twice as high
 
 	mu     sync.Mutex
-	seen   map[line]*repeated
-	places limit.Places[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
-	looked time.Time            // when seen was last searched for entries to forget
+	seen   map[logLineKey]*repeatCount
+	places limit.FairShare[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
+	looked time.Time               // when seen was last searched for entries to forget
 
 	seed  maphash.Seed
 	since time.Time // start of the current interval; the next field is reset when a new one starts
 	told  int       // number of extra variants (see SayVariant) written in the current interval
 }
 
-// line identifies a log line: lines with the same fields count as repetitions.
-type line struct {
+// logLineKey identifies a log line: lines with the same fields count as repetitions.
+type logLineKey struct {
 	client string // the client that caused the line; empty if the broker did
 	kind   string // category of the line, such as an API name; there are only a few values
 	detail string // what the client has named, such as a topic
 }
 
-type repeated struct {
+type repeatCount struct {
 	last     time.Time
 	skipped  int64
 	variants [mostVariants]uint64 // hashes of the variants written since the time in the field last
 	told     int
 }
 
-// mostVariants limits how many variants of one line are written per Repeats.Every. Variants have the same [line] but differ
-// in some other detail, such as the user name of a failed login. Across all lines, at most Repeats.Most extra variants are
+// mostVariants limits how many variants of one line are written per LogLimiter.Every. Variants have the same [logLineKey] but differ
+// in some other detail, such as the user name of a failed login. Across all lines, at most LogLimiter.Most extra variants are
 // written per interval.
 const mostVariants = 16
 
@@ -54,21 +54,21 @@ const maxDetailBytes = 512
 // caller passes this value as a detail.
 const other = "\xff"
 
-// Say reports whether to write a line now, and how many repetitions were left out since the last one that was written.
+// Allow reports whether to write a line now, and how many repetitions were left out since the last one that was written.
 // client is the client that caused the line, or empty if the broker did. kind has few different values. detail may be
 // anything that the client has named.
-func (r *Repeats) Say(client, kind, detail string, now time.Time) (skipped int64, ok bool) {
+func (r *LogLimiter) Allow(client, kind, detail string, now time.Time) (skipped int64, ok bool) {
 	if r.Every <= 0 {
 		return 0, true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, skipped, ok = r.sayLocked(line{client, kind, detail}, now)
+	_, skipped, ok = r.sayLocked(logLineKey{client, kind, detail}, now)
 	return skipped, ok
 }
 
 // sayLocked is Say. It also returns the entry of the line, nil if the line has no entry of its own.
-func (r *Repeats) sayLocked(l line, now time.Time) (own *repeated, skipped int64, ok bool) {
+func (r *LogLimiter) sayLocked(l logLineKey, now time.Time) (own *repeatCount, skipped int64, ok bool) {
 	if len(l.detail) > maxDetailBytes {
 		digest := sha256.Sum256([]byte(l.detail))
 		l.detail = string(digest[:])
@@ -92,12 +92,12 @@ func (r *Repeats) sayLocked(l line, now time.Time) (own *repeated, skipped int64
 // entryLocked finds or creates the entry of a line. If the client has used up its share of entries, entryLocked changes l to
 // the catch-all line for that client and kind. If there are too many entries even for that, it changes l to a single
 // catch-all line for all clients.
-func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
+func (r *LogLimiter) entryLocked(l *logLineKey, now time.Time) *repeatCount {
 	if e := r.seen[*l]; e != nil {
 		return e
 	}
 	if r.seen == nil {
-		r.seen, r.places.Most = map[line]*repeated{}, r.Most
+		r.seen, r.places.Max = map[logLineKey]*repeatCount{}, r.Most
 	}
 	if len(r.seen) >= r.Most && now.Sub(r.looked) >= r.Every/10 { // scan only occasionally, not for each line of a flood
 		r.looked = now
@@ -106,13 +106,13 @@ func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
 	if !r.places.Take(l.client) {
 		l.detail = other
 		if r.seen[*l] == nil && len(r.seen) >= 4*r.Most {
-			*l = line{detail: other}
+			*l = logLineKey{detail: other}
 		}
 		if e := r.seen[*l]; e != nil {
 			return e
 		}
 	}
-	e := new(repeated)
+	e := new(repeatCount)
 	r.seen[*l] = e
 	return e
 }
@@ -120,13 +120,13 @@ func (r *Repeats) entryLocked(l *line, now time.Time) *repeated {
 // SayVariant is Say for lines that come in variants, such as failed logins from one address with different user names. Where
 // Say would suppress the line as a repetition, SayVariant still lets it pass if its variant is new, up to mostVariants per
 // interval.
-func (r *Repeats) SayVariant(client, kind, detail, variant string, now time.Time) (skipped int64, ok bool) {
+func (r *LogLimiter) SayVariant(client, kind, detail, variant string, now time.Time) (skipped int64, ok bool) {
 	if r.Every <= 0 {
 		return 0, true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, skipped, ok := r.sayLocked(line{client, kind, detail}, now)
+	e, skipped, ok := r.sayLocked(logLineKey{client, kind, detail}, now)
 	if e == nil {
 		return skipped, ok
 	}
@@ -153,7 +153,7 @@ func (r *Repeats) SayVariant(client, kind, detail, variant string, now time.Time
 
 // forgetLocked drops entries that were last written more than Every ago. If an entry still has a count of skipped lines,
 // it is kept for 60 times as long.
-func (r *Repeats) forgetLocked(now time.Time) {
+func (r *LogLimiter) forgetLocked(now time.Time) {
 	for l, e := range r.seen {
 		if e.skipped == 0 && now.Sub(e.last) >= r.Every || now.Sub(e.last) >= 60*r.Every {
 			delete(r.seen, l)
