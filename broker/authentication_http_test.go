@@ -19,7 +19,7 @@ func TestAccessTokenIsALoginByHTTP(t *testing.T) {
 	client := &http.Client{Transport: &http.Transport{MaxConnsPerHost: 1}} // a connection remembers its last login
 	defer client.CloseIdleConnections()
 	status := func(header string) int {
-		r, err := http.NewRequestWithContext(t.Context(), "PUT", "http://"+b.Broker().HTTPAddress("HTTP")+"/config", strings.NewReader(`{"compatibility":"FULL"}`))
+		r, err := http.NewRequestWithContext(t.Context(), "PUT", "http://"+b.Address("HTTP")+"/config", strings.NewReader(`{"compatibility":"FULL"}`))
 		if err != nil {
 			t.Fatal(err)
 		}

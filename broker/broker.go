@@ -13,20 +13,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/admin"
-	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
-	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/broker/network"
-	"github.com/barnabas-broker/barnabas/broker/produce"
-	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
-	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
-	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -36,7 +29,6 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // Options of a Broker. Config, Logs and Store are required. The caller closes Logs and Store after the broker.
@@ -56,6 +48,13 @@ type Options struct {
 	Loggers           *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
 	OnConfig          func(*config.Config) // called when dynamic configuration changed; must not block
 	OnServing         func(*Broker)        // called before the first client is let in
+	// ReservedFiles is how many file descriptors the other parts of the process need, such as HTTP listeners.
+	ReservedFiles int
+	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is
+	// required if a topic validates schemas.
+	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[int32]bool) error
+	// OtherListeners returns the listeners of the process that do not speak Kafka's protocol, for statistics. It may be nil.
+	OtherListeners func() []OpenListener
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *network.Request, handle func(*network.Request))
@@ -70,13 +69,16 @@ type Options struct {
 	ScramPepper auth.Secret
 }
 
-// Broker is a running broker. It connects the parts and holds no logic of an API itself.
+// Broker is a broker. It connects the parts and holds no logic of an API itself.
+//
+// Its life has four steps: [Open], [Broker.Start], [Broker.StopServing] and [Broker.Close]. What stands around the broker,
+// such as an HTTP listener, is opened between the first two and closed between the last two.
 type Broker struct {
 	*handlers
 
 	// Constant after Start.
 	opts       Options
-	cancel     context.CancelFunc // cancels b.Done, the context of the broker's background work
+	cancel     context.CancelFunc // cancels b.Ctx, the context of the broker's background work
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
 	peers      *brokerclient.Pool
@@ -84,7 +86,6 @@ type Broker struct {
 	lagEnds    endOffsetCache
 	groups     *group.Coordinator
 	listeners  []*listener
-	http       httpListeners
 	security   *security.Manager
 	node       *lifecycle.Node
 	cluster    *ClusterMetrics
@@ -96,221 +97,17 @@ type Broker struct {
 	comparing sync.WaitGroup // counts the goroutine that runs drift
 
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
-	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see Behind
+	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see ReplicasBehind
 	ready    atomic.Bool
 	// highestDurability is the highest log.Durability that a topic has set for itself; see stateTopics.
 	highestDurability atomic.Uint32
 
-	cancelWatch  func()
-	cancelWatch2 func()
-	cancelWatch3 func()
+	unsubscribe []func() // ends the subscriptions to the metadata
+	stopServing sync.Once
 }
-
-// otherFiles is the number of file descriptors that the broker needs in addition to segments and clients: for the metadata
-// store, checkpoints, the administration port, and key and certificate files.
-const otherFiles = 96
 
 // ErrClosing is the error for work that is requested while the broker shuts down.
 var ErrClosing = errors.New("the broker is shutting down")
-
-// Start starts a broker: it registers with the metadata store, becomes leader or follower of its partitions as the metadata
-// says, and loads the coordinators' partitions. It accepts connections last, so that every client that can connect is
-// served.
-func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
-	if opts.Authorizer == nil {
-		if opts.Authorizer, err = NewAuthorizer(opts.Config.Broker().Authorization); err != nil {
-			return nil, err
-		}
-	}
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
-	if opts.Loggers == nil {
-		opts.Loggers = loggers.New(slog.LevelInfo)
-	}
-	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs}
-	b.processor.begin()
-	b.Context = &request.Context{
-		NodeID: opts.NodeID, Logger: opts.Loggers.Logger("broker", opts.Logger.Handler()), Metadata: opts.Store, Config: b.live.Load,
-		Quotas: newQuotas(opts.Config.Broker().Quota), Access: opts.Authorizer, Clock: opts.Clock,
-	}
-	b.ACLs, _ = opts.Authorizer.(*acl.StandardAuthorizer)
-	b.Refusals.Every, b.Refusals.Most = 10*time.Second, 1024
-	b.recorder = b.newRecorder()
-	b.OnRefusal = b.recorder.RecordRefusal
-	b.table = apiTable()
-	if b.directed, _ = opts.Store.(directedStore); b.directed != nil {
-		b.table = directedTable()
-	}
-	if opts.ApacheControllers {
-		b.requireFeatures()
-	}
-	if opts.Intercept != nil {
-		b.interceptAll(opts.Intercept)
-	}
-	b.apis = newAPIIndex(b.table)
-	b.apis[protocol.KeyEnvelope] = &envelopeAPI
-	for _, a := range b.apis {
-		if a != nil {
-			b.Rights[a.Key] = a.needs
-		}
-	}
-	b.live.Store(opts.Config)
-	b.Ctx, b.cancel = context.WithCancel(context.Background())
-	limits := opts.Config.Broker().Network
-	b.Sockets = network.New(network.Options{
-		Handler: connectionHandler{b.handlers}, Settings: serverSettings(opts.Config), Logger: b.Logger, Repeats: &b.Refusals,
-		IsBetweenNodes:  b.Context.IsBetweenNodes,
-		ReservedFiles:   opts.Logs.MaxOpenSegments() + otherFiles + httpFiles(opts.Config.Broker()),
-		MaxRequestBytes: int(limits.SocketRequestMaxBytes), RequestMemoryBytes: limits.QueuedMaxRequestBytes,
-		RateWindow: opts.Config.Broker().Quota.WindowSize, RateWindows: opts.Config.Broker().Quota.WindowCount,
-	})
-	b.fetches = fetch.New(b.Context, fetch.Options{SessionSlots: limits.MaxIncrementalFetchSessions, SessionMemory: b.Sockets.Memory.Limit(), Sending: lifecycle.SendingThrottle(b.Context)})
-	b.produces = produce.New(b.Context, produce.Options{Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
-		b.transactions.Verify(w, partitions, done)
-	}, MayBeReplaced: func() bool { return b.directed != nil && b.directed.MayBeReplaced() },
-		RemoveKnownSchemas: func(ctx context.Context, subject string, ids map[int32]bool) error {
-			return b.http.schemas.RemoveKnown(ctx, subject, ids)
-		}})
-	if b.telemetry, err = telemetry.New(opts.Config.Broker().Telemetry, b.Logger); err != nil {
-		return nil, err
-	}
-	b.apiVersions.Store(b.supportedVersions())
-	if err := b.readSecret(); err != nil {
-		return nil, err
-	}
-	b.ByProof = b.secret != nil
-	b.security = security.New(security.Options{NodeID: opts.NodeID, Config: opts.Config, Store: opts.Store, Logger: b.Logger,
-		Clock: opts.Clock, ScramPepper: opts.ScramPepper, APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max})
-	b.node = lifecycle.New(b.Context, lifecycle.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Features: SupportedFeatures(),
-		Endpoints: b.endpoints, Ready: b.Ready})
-	b.admin = admin.New(b.Context, admin.Options{Clustered: opts.Clustered, Directed: b.directed != nil, Logs: opts.Logs, Loggers: opts.Loggers,
-		Tokens: b.security.Tokens(), MoveReplica: b.node.MoveReplica, WaitLoaded: b.waitForCoordinator, Reports: b.reports})
-	b.drift = b.newDriftMonitor()
-	defer func() {
-		if err != nil {
-			b.Close(ctx)
-		}
-	}()
-
-	for _, l := range opts.Config.Broker().Listeners {
-		if l.Controller {
-			continue
-		}
-		bound, err := b.listen(ctx, l)
-		if err != nil {
-			return nil, err
-		}
-		b.listeners = append(b.listeners, bound)
-	}
-	b.peers = brokerclient.New(b.Context, b.secret)
-	if opts.Clustered {
-		if err := b.peers.Configure(opts.Config); err != nil {
-			return nil, err
-		}
-	}
-	b.offsets = brokerclient.NewOffsetSearcher(b.peers)
-	if err := b.listenHTTP(ctx); err != nil {
-		return nil, err
-	}
-	b.shares = share.New(b.Context, share.Options{PruneInterval: opts.Config.Broker().ShareState.PruneInterval, Logger: opts.Loggers.Logger("share", opts.Logger.Handler()),
-		Peers: b.peers, Offsets: b.offsets, SessionMemory: b.Sockets.Memory.Limit(), EnsureTopic: b.admin.EnsureTopic})
-	b.groups = group.New(group.Options{Config: b.groupConfig(), Storage: internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic}, Shares: b.shares.States(),
-		Clock: opts.Clock, Logger: opts.Loggers.Logger("group", opts.Logger.Handler())})
-	b.shares.Start(b.groups)
-	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
-	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{Config: transactionConfig(opts.Config.Broker()), Logger: opts.Loggers.Logger("txn", opts.Logger.Handler()),
-		Peers: b.peers, Groups: b.groups, GroupHandlers: b.groupAPIs, BrokerEpoch: b.node.Epoch, EnsureTopic: b.admin.EnsureTopic,
-		StateDurability: func() log.Durability { return b.durabilityOf(b.Image(), txn.StateTopic) }})
-	b.incidents = b.newWatch()
-	follow := opts.Config.Broker().Replication
-	b.Replicas = replication.NewManager(replication.Options{
-		BrokerID: opts.NodeID, Logs: opts.Logs, Logger: opts.Loggers.Logger("replication", opts.Logger.Handler()),
-		Controller: opts.Store, BrokerEpoch: b.node.Epoch, IsEligible: b.node.MayBeInSync, IsAlive: func(id int32) bool { return b.Image().IsAlive(id) },
-		Connect: func(ctx context.Context, id int32) (replication.LeaderConnection, error) {
-			return b.peers.Connect(ctx, id)
-		}, ReplicaLagMax: follow.LagTimeMax, FetchMaxBytes: follow.FetchResponseMaxBytes, FetchPartitionMaxBytes: follow.FetchMaxBytes,
-		FetchMinBytes: follow.FetchMinBytes, FetchMaxWait: follow.FetchWaitMax, FetchBackoff: follow.FetchBackoff,
-		Throttle: lifecycle.CopyingThrottle(b.Context), CatchUpGently: func() bool { return b.Config().Broker().Replication.CatchUpGently },
-	})
-	if opts.ApacheControllers { // they refuse the registration until the session of the previous process has expired
-		err = b.Sockets.RefuseDuring(ctx, b.node.Register)
-	} else {
-		err = b.node.Register(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if !opts.Clustered { // in a cluster, b.lifecycle.Unfence below does this
-		b.node.AssignDirs(ctx)
-	}
-	// Replication and the coordinators subscribe to the metadata separately, and in this order, because a coordinator needs
-	// the replicas that replication has set up for the same change.
-	b.cancelWatch = b.Metadata.Subscribe(b.applyToReplicas)
-	b.cancelWatch2 = b.Metadata.Subscribe(b.applyToCoordinators)
-	b.cancelWatch3 = b.Metadata.Subscribe(b.applyToSecurity)
-	b.cluster = NewClusterMetrics(opts.NodeID, b.Metadata)
-	if b.directed != nil {
-		b.directed.Direct(b.followController)
-	}
-	if err := b.Config().CheckProfile(); err != nil {
-		return nil, fmt.Errorf("a dynamic setting violates security.profile: %w; start a broker with security.profile=default and delete the setting", err)
-	}
-	// Wait for the coordinators to load, except with ZooKeeper (b.directed is set). There, waiting could deadlock: this
-	// broker may already lead a coordinator's partition, the coordinator finishes loading only when that partition is
-	// replicated, and followers cannot fetch until this broker accepts connections.
-	if b.directed == nil {
-		if err := b.waitForCoordinators(ctx); err != nil {
-			return nil, err
-		}
-	}
-	seeded, err := b.security.SeedScramUsers(ctx, opts.Store)
-	if err != nil {
-		return nil, err
-	}
-	if opts.Clustered {
-		if err := b.node.Unfence(ctx); err != nil {
-			return nil, err
-		}
-		b.node.KeepAlive()
-	}
-	// Open the audit log after Unfence, because its topic cannot be created while all brokers are fenced.
-	if err := b.openAudit(ctx, opts.Config.Broker().Audit); err != nil {
-		return nil, err
-	}
-	if seeded != nil {
-		b.Audit.RecordAsync(*seeded)
-	}
-	if opts.OnServing != nil {
-		opts.OnServing(b)
-	}
-	b.security.Start()
-	b.Sockets.Serve()
-	b.http.serve()
-	b.recorder.Start(b.Ctx)
-	b.comparing.Go(func() { b.drift.Run(b.Ctx) })
-	b.ready.Store(true)
-	return b, nil
-}
-
-// waitForCoordinator waits until the coordinator that keeps its state in a topic has loaded the partitions that this
-// broker leads. It returns at once if the topic has no coordinator.
-func (b *Broker) waitForCoordinator(ctx context.Context, topic string) error {
-	if c := b.coordinatorOf(topic); c != nil {
-		return c.WaitLoaded(ctx)
-	}
-	return nil
-}
-
-// waitForCoordinators waits until all coordinators have loaded the partitions that this broker leads.
-func (b *Broker) waitForCoordinators(ctx context.Context) error {
-	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
-		if err := b.waitForCoordinator(ctx, topic); err != nil {
-			return fmt.Errorf("load the coordinator of %s: %w", topic, err)
-		}
-	}
-	return nil
-}
 
 // groupConfig returns the configuration of the group coordinator.
 func (b *Broker) groupConfig() group.Config {
@@ -574,67 +371,4 @@ func (b *Broker) Addresses() map[string]string {
 		addresses[l.name] = l.Addr().String()
 	}
 	return addresses
-}
-
-// Close stops the broker: it hands over its leaderships, closes listeners and connections, then coordinators and
-// partitions. The caller closes the logs and the store.
-func (b *Broker) Close(ctx context.Context) error {
-	b.node.Resign(ctx)
-	b.ready.Store(false)
-	b.Sockets.CloseListeners()
-	b.http.close()
-	b.recorder.Close()
-	if b.groups != nil {
-		b.groups.Close()
-	}
-	if b.transactions != nil {
-		b.transactions.Close()
-	}
-	if b.shares != nil {
-		b.shares.Close()
-		b.offsets.Close()
-	}
-	b.Sockets.Close()
-	b.Audit.Summarize()
-	if b.auditTopic != nil {
-		b.auditTopic.flushAndStop()
-	}
-	defer b.Audit.Close()
-	b.cancel()
-	b.comparing.Wait()
-	if b.cancelWatch != nil {
-		b.cancelWatch()
-	}
-	if b.cancelWatch2 != nil {
-		b.cancelWatch2()
-	}
-	if b.cluster != nil {
-		b.cluster.Close()
-	}
-	if b.cancelWatch3 != nil {
-		b.cancelWatch3()
-	}
-	if b.Replicas != nil {
-		b.Replicas.Close()
-	}
-	done := make(chan struct{})
-	go func() {
-		b.Sockets.Wait()
-		if b.groupAPIs != nil {
-			b.admin.Wait()
-			b.node.Wait()
-			b.groupAPIs.Wait()
-			b.shares.Wait()
-			b.peers.Wait()
-		}
-		b.security.Close()
-		close(done)
-	}()
-	select {
-	case <-done:
-		b.telemetry.Close()
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("some background tasks did not finish: %w", ctx.Err())
-	}
 }

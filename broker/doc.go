@@ -1,8 +1,8 @@
 // Package broker is a running broker: listeners, connections with their sessions, and the table of
 // APIs. The handlers of most APIs are in packages below it.
 //
-// A [Broker] gets its logs, its metadata store and its configuration from the program in cmd/barnabas. It owns what is built
-// on them: partitions, coordinators, fetch sessions, waiting requests.
+// A [Broker] gets its logs, its metadata store and its configuration from package node. It owns what is built
+// on them: partitions, coordinators, fetch sessions, waiting requests. It knows nothing of HTTP or schemas.
 //
 // Each connection has one goroutine that reads the requests and starts their handlers in the order of arrival. A handler
 // answers at once, or later from any goroutine. The connection sends the answers in the order of the requests. A handler may

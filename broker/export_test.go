@@ -147,3 +147,16 @@ func (b *Broker) ForgetFetchedNames() { b.fetches.Testing().ForgetNames() }
 
 // FailDir takes a data directory offline, as an I/O error in it does.
 func (b *Broker) FailDir(path string, err error) { b.logs.FailDir(path, err) }
+
+// Start opens and starts a broker without a node around it.
+func Start(ctx context.Context, opts Options) (*Broker, error) {
+	b, err := Open(ctx, opts)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.Start(ctx); err != nil {
+		b.Close(ctx)
+		return nil, err
+	}
+	return b, nil
+}

@@ -1,18 +1,10 @@
 package broker
 
 import (
-	"context"
-	"fmt"
-	"net"
-	"strconv"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/internal/web/console"
-	"github.com/barnabas-broker/barnabas/internal/web/rest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -54,7 +46,7 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 				return
 			}
 		}
-		if err := r.Conn.Represent(network.Represented{Principal: who.Principal, Address: who.Address, Listener: who.Listener, Endpoints: h.clientListener()}); err != nil {
+		if err := r.Conn.Represent(network.Represented{Principal: who.Principal, Address: who.Address, Listener: who.Listener, Endpoints: h.ClientListener()}); err != nil {
 			r.HangUp(err)
 			return
 		}
@@ -62,7 +54,7 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 	r.Reply(resp)
 }
 
-// answerConsole answers a query from the web console. The data comes from this broker's [recorder.Recorder], and is limited
+// answerConsole answers a query from the web console. The data comes from this broker's [stats.Recorder], and is limited
 // to what the client may see.
 func (h *handlers) answerConsole(r *network.Request, question []byte) {
 	resp := kmsg.NewPtrEnvelopeResponse()
@@ -76,9 +68,9 @@ func (h *handlers) isSuper(r *network.Request) bool {
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }
 
-// clientListener returns the name of the listener whose addresses the console shows: the first advertised listener other
+// ClientListener returns the name of the listener whose addresses a represented client gets: the first advertised listener other
 // than the inter-broker listener, or the inter-broker listener if there is no other.
-func (h *handlers) clientListener() string {
+func (h *handlers) ClientListener() string {
 	name := ""
 	for _, l := range h.Config().Broker().Listeners {
 		if l.Advertised && (name == "" || !l.InterBroker) {
@@ -89,44 +81,4 @@ func (h *handlers) clientListener() string {
 		}
 	}
 	return name
-}
-
-// represented opens connections to the brokers of the cluster on behalf of users of the console and the REST API. Requests
-// on these connections are authorized as that user.
-type represented struct {
-	*handlers
-	peers *brokerclient.Pool
-}
-
-// dial opens a connection on behalf of a caller, for use by a Kafka client. address is a broker's advertised address, or
-// rest.Self for this broker.
-func (c represented) dial(ctx context.Context, who *request.Caller, address string) (net.Conn, error) {
-	id, listener := c.NodeID, c.clientListener()
-	if address != rest.Self {
-		id = -1
-		for _, b := range c.Image().Brokers() {
-			if e, ok := b.Endpoint(listener); ok && net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) == address {
-				id = b.ID
-			}
-		}
-	}
-	switch id {
-	case -1:
-		return nil, fmt.Errorf("no broker is known at %s", address)
-	case c.NodeID:
-		return c.Sockets.Attach(network.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: listener})
-	}
-	return c.peers.DialFor(ctx, id, interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: "barnabas-rest"})
-}
-
-func (c represented) connect(ctx context.Context, who *request.Caller, broker int32) (console.Conn, error) {
-	client := interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: "barnabas-console", MaxResponse: console.MaxResponseBytes}
-	if broker != c.NodeID {
-		return c.peers.ConnectFor(ctx, broker, client)
-	}
-	nc, err := c.Sockets.Attach(network.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, Endpoints: c.clientListener()})
-	if err != nil {
-		return nil, err
-	}
-	return interbroker.Attach(ctx, nc, client)
 }

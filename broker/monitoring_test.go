@@ -52,7 +52,7 @@ func TestMetricsNeedALoginOnTheirListener(t *testing.T) {
 		{"GET", "/metrics", "admin", "wrong", 401, ""},
 		{"GET", "/metrics", "", "", 401, ""},
 	} {
-		r, err := http.NewRequestWithContext(t.Context(), tt.method, "https://"+b.Broker().HTTPAddress("METRICS")+tt.path, nil)
+		r, err := http.NewRequestWithContext(t.Context(), tt.method, "https://"+b.Address("METRICS")+tt.path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

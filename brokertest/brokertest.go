@@ -172,7 +172,7 @@ func (b *Broker) fail(err error) {
 // HTTP and HTTPS refer to the listeners of barnabas.http.listeners.
 func (b *Broker) Address(listener ...string) string {
 	if len(listener) > 0 {
-		if address := b.Broker().HTTPAddress(listener[0]); address != "" {
+		if address := b.server.Load().HTTPAddress(listener[0]); address != "" {
 			return address
 		}
 	}
@@ -228,7 +228,7 @@ func (b *Broker) discard() error { return b.haltWith((*node.Node).Discard) }
 func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
 	addresses := b.Broker().Addresses()
 	for _, l := range b.Broker().Config().Broker().HTTPListeners {
-		addresses[l.Name] = b.Broker().HTTPAddress(l.Name)
+		addresses[l.Name] = b.server.Load().HTTPAddress(l.Name)
 	}
 	if err := b.stopWith(end); err != nil {
 		return err

@@ -178,19 +178,19 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 
 // openApache opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
 // when they are replaced. If that happens before one of them has sent the metadata, openApache returns errMoved.
-func (s *Node) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
+func (n *Node) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
 	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
 	seen, _ := readFollowed(dir)
-	seen.clusterID = s.logs.ClusterID()
+	seen.clusterID = n.logs.ClusterID()
 	opening, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if _, err := s.apache.awaitMove(opening, func() followedPosition { return seen }, logger); err == nil {
+		if _, err := n.apache.awaitMove(opening, func() followedPosition { return seen }, logger); err == nil {
 			cancel(errMoved)
 		}
 	})
-	opened, err := s.followApache(opening, c, embedded.Controller.Schema, logger)
+	opened, err := n.followApache(opening, c, embedded.Controller.Schema, logger)
 	cancel(nil)
 	watching.Wait()
 	switch {
@@ -200,40 +200,40 @@ func (s *Node) openApache(ctx context.Context, c *config.Config, embedded raftst
 	case err != nil:
 		return err
 	}
-	moving := &movingStore{controllers: s.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
-	moving.start(s)
-	s.apache.store, s.store = opened, moving
+	moving := &movingStore{controllers: n.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
+	moving.start(n)
+	n.apache.store, n.store = opened, moving
 	return nil
 }
 
 // followApache returns a store with the metadata of Apache Kafka's controllers.
-func (s *Node) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
+func (n *Node) followApache(ctx context.Context, c *config.Config, schema metadata.ConfigSchema, logger *slog.Logger) (*kraftstore.Store, error) {
 	m := &c.Broker().Metadata
-	id := s.logs.ClusterID()
+	id := n.logs.ClusterID()
 	if id == "" {
 		var err error
-		if id, err = s.apache.awaitClusterID(ctx, logger); err != nil {
+		if id, err = n.apache.awaitClusterID(ctx, logger); err != nil {
 			return nil, err
 		}
 	}
-	errSameID := fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", s.logs.NodeID())
-	if slices.ContainsFunc(m.Controllers, func(v config.Voter) bool { return v.ID == s.logs.NodeID() }) {
+	errSameID := fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", n.logs.NodeID())
+	if slices.ContainsFunc(m.Controllers, func(v config.Voter) bool { return v.ID == n.logs.NodeID() }) {
 		return nil, errSameID
 	}
 	opened, err := kraftstore.Open(ctx, kraftstore.Options{
-		Dial: s.apache.dial, Controllers: s.apache.addresses, Listener: m.ControllerListener,
-		NodeID: s.logs.NodeID(), ClusterID: id, DirectoryID: s.directoryID(), StoppedEpoch: s.logs.StoppedEpoch(),
+		Dial: n.apache.dial, Controllers: n.apache.addresses, Listener: m.ControllerListener,
+		NodeID: n.logs.NodeID(), ClusterID: id, DirectoryID: n.directoryID(), StoppedEpoch: n.logs.StoppedEpoch(),
 		HasDirectory: func(id protocol.UUID) bool {
-			return slices.ContainsFunc(s.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
+			return slices.ContainsFunc(n.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
 		},
 		Features: append(broker.SupportedFeatures(), followsMove), Schema: schema, Logger: logger,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(s.apache.addresses, ", "), err)
+		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(n.apache.addresses, ", "), err)
 	}
 	// Check the id again against the actual voters: controller.quorum.bootstrap.servers has no ids, and the controllers do
 	// not check for this conflict themselves.
-	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == s.logs.NodeID() }) {
+	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == n.logs.NodeID() }) {
 		return nil, errors.Join(errSameID, opened.Close())
 	}
 	return opened, nil

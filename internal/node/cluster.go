@@ -65,7 +65,7 @@ func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 
 // joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
 // because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
-func (s *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
+func (n *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
 	b := c.Broker()
 	// Of several controller listeners, open the one to which other nodes connect.
 	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
@@ -74,7 +74,7 @@ func (s *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl
 	}
 	if i < 0 {
 		if b.Metadata.NoController {
-			return s.followControllers(c)
+			return n.followControllers(c)
 		}
 		return nil, nil
 	}
@@ -102,7 +102,7 @@ func (s *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl
 	var authenticator interbroker.Authenticator
 	if secret == nil {
 		out.store, out.access = &laterStore{}, newControllerAccess(authorizer)
-		out.security = security.New(security.Options{NodeID: nodeID(b), Config: c, Store: out.store, Logger: s.logger})
+		out.security = security.New(security.Options{NodeID: nodeID(b), Config: c, Store: out.store, Logger: n.logger})
 		l, err := out.security.Listen(ctx, listener)
 		if err != nil {
 			return nil, fmt.Errorf("controller listener %s: %w", listener.Name, err)
@@ -120,7 +120,7 @@ func (s *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl
 	if out.security != nil {
 		out.security.Start()
 	}
-	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Logger: s.logger}
+	options := interbroker.NetworkOptions{Name: listener.Name, Dialer: dialer, Secret: secret, Authenticator: authenticator, Logger: n.logger}
 	if out.access != nil {
 		options.Authorize = out.access.authorize
 	}
@@ -142,19 +142,19 @@ func (c *quorumLinks) onStoreOpened(store *raftstore.Store) {
 
 // auditControllerListener starts writing the listener's logins and refusals to the broker's audit log. A node that is
 // only a controller has no broker, and writes them to barnabas.audit.log.file.
-func (s *Node) auditControllerListener(c config.Audit) {
+func (n *Node) auditControllerListener(c config.Audit) {
 	switch {
-	case s.cluster == nil:
-	case s.broker != nil:
-		s.stopAudit = s.cluster.network.Audit(s.broker.Audit)
+	case n.cluster == nil:
+	case n.broker != nil:
+		n.stopAudit = n.cluster.network.Audit(n.broker.Audit)
 	case c.LogFile != "":
 		file, err := audit.OpenFile(c.LogFile)
 		if err != nil { // not fatal: the cluster needs its controller, and each audit event retries the file
-			s.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
+			n.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
 		}
-		to := audit.New(audit.Options{Sinks: []audit.Sink{file}, Node: s.NodeID(), Logger: s.logger})
-		stop := s.cluster.network.Audit(to)
-		s.stopAudit = func() {
+		to := audit.New(audit.Options{Sinks: []audit.Sink{file}, Node: n.NodeID(), Logger: n.logger})
+		stop := n.cluster.network.Audit(to)
+		n.stopAudit = func() {
 			stop()
 			to.Close()
 		}
@@ -163,7 +163,7 @@ func (s *Node) auditControllerListener(c config.Audit) {
 
 // followControllers connects a node that is not a controller to the controllers. Such a node has no controller listener, so
 // it only makes outgoing connections.
-func (s *Node) followControllers(c *config.Config) (*quorumLinks, error) {
+func (n *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 	m := &c.Broker().Metadata
 	secret, err := interbroker.ClusterSecret(c.Broker())
 	if err != nil {
@@ -173,7 +173,7 @@ func (s *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &quorumLinks{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: s.logger})}
+	out := &quorumLinks{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: n.logger})}
 	for _, v := range m.Controllers {
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})
 	}

@@ -42,28 +42,28 @@ func readKRaft(dir string) (*kraftimport.Metadata, error) {
 // importKRaft returns the records that a new cluster takes over from Apache Kafka. If this node is the only controller now,
 // it must also have been the only one before: the log of one controller out of several may lack committed records, or
 // contain uncommitted ones.
-func (s *Node) importKRaft(ctx context.Context, c *config.Config, dir string, read func() (*kraftimport.Metadata, error)) ([]metadata.Record, error) {
+func (n *Node) importKRaft(ctx context.Context, c *config.Config, dir string, read func() (*kraftimport.Metadata, error)) ([]metadata.Record, error) {
 	m, err := read()
 	if m == nil || err != nil {
 		return nil, err
 	}
-	if s.cluster == nil && slices.ContainsFunc(m.Voters, func(id int32) bool { return id != s.logs.NodeID() }) {
+	if n.cluster == nil && slices.ContainsFunc(m.Voters, func(id int32) bool { return id != n.logs.NodeID() }) {
 		return nil, fmt.Errorf("the metadata of Apache Kafka in %s was kept by the nodes %d, but node %d is now the only controller, and its copy may lack the newest changes. "+
-			"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, s.logs.NodeID())
+			"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, n.logs.NodeID())
 	}
 	if err := checkFeatureLevels(m.Records); err != nil {
 		return nil, err
 	}
-	if s.cluster != nil {
+	if n.cluster != nil {
 		listener, ok := c.Value("inter.broker.listener.name")
 		if !ok || listener == "" {
 			listener, _ = c.Value("security.inter.broker.protocol")
 		}
-		if err := refuseApacheBrokers(ctx, m.Records, s.logs.NodeID(), listener); err != nil {
+		if err := refuseApacheBrokers(ctx, m.Records, n.logs.NodeID(), listener); err != nil {
 			return nil, err
 		}
 	}
-	s.logger.Info("Importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)
+	n.logger.Info("Importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)
 	return slices.DeleteFunc(m.Records, isUnknownFeature), nil
 }
 

@@ -2,10 +2,8 @@ package node
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 )
@@ -29,23 +27,44 @@ func (c controllerOnly) Problems() []string { return nil }
 // WriteMetrics implements monitor.Broker.
 func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
-// openAdmin opens the administration port. Call it before anything slow, so that health checks do not mistake a long
+// openAdminPort opens the administration port. Call it before anything slow, so that health checks do not mistake a long
 // recovery for a dead process. If no address is configured and the default port is in use, for example by another broker on
 // the machine, the broker runs without the port.
-func openAdmin(ctx context.Context, c *config.Config, version string, logger *slog.Logger) (*monitor.Server, error) {
-	address := c.Broker().AdminListener
-	if address == "" {
-		return nil, nil
+func (n *Node) openAdminPort(ctx context.Context) error {
+	c := n.opts.Config.Broker()
+	if c.AdminListener == "" {
+		return nil
 	}
-	port, err := monitor.Listen(ctx, monitor.Options{Address: address, Version: version, Logger: logger, NoDebug: !c.Broker().AdminDebug,
-		ProbesOnly: c.Broker().AdminProbesOnly})
+	port, err := monitor.Listen(ctx, monitor.Options{Address: c.AdminListener, Version: n.opts.Version, Logger: n.logger, NoDebug: !c.AdminDebug,
+		ProbesOnly: c.AdminProbesOnly})
 	if err != nil {
-		if c.IsSet(adminListenerKey) {
-			return nil, err
+		if n.opts.Config.IsSet(adminListenerKey) {
+			return err
 		}
-		logger.Warn("The administration port is off: set "+adminListenerKey+" to a free one", "err", err)
-		return nil, nil
+		n.logger.Warn("The administration port is off: set "+adminListenerKey+" to a free one", "err", err)
+		return nil
 	}
-	logger.Info("Administration port on http://" + port.Address())
-	return port, nil
+	n.logger.Info("Administration port on http://" + port.Address())
+	n.adminPort = port
+	return nil
+}
+
+// noteForming is called every ten seconds once this node has been waiting a while for the other controllers of a new cluster.
+func (n *Node) noteForming() {
+	if n.adminPort != nil {
+		n.adminPort.SetForming()
+	}
+}
+
+// reportOnAdminPort makes the administration port, if there is one, report on the node, which has started.
+func (n *Node) reportOnAdminPort() {
+	switch {
+	case n.adminPort == nil:
+	case n.broker != nil:
+		n.adminPort.SetBroker(n.broker)
+	default:
+		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
+		n.stopMetrics = metrics.Close
+		n.adminPort.SetBroker(controllerOnly{metrics})
+	}
 }

@@ -74,11 +74,11 @@ func isBeforeMove(b *config.Broker, dir string) bool {
 //
 // It gives a broker whose directory of Apache Kafka is converted a position at the beginning of the log. So that broker too
 // refuses controllers that have begun without the metadata, instead of setting all its partitions aside.
-func (s *Node) prepareMove(b *config.Broker, dir string) error {
-	switch id := s.logs.ClusterID(); {
+func (n *Node) prepareMove(b *config.Broker, dir string) error {
+	switch id := n.logs.ClusterID(); {
 	case isBeforeMove(b, dir):
 		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
-	case b.Metadata.NoController && s.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
+	case b.Metadata.NoController && n.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
 		return followedPosition{clusterID: id}.write(dir)
 	}
 	return nil

@@ -1,13 +1,9 @@
-// Package node wires a broker together. It opens the data directories, the metadata store and the broker, in that order,
-// and closes them on shutdown. It is the only package that knows which metadata store is in use.
 package node
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,19 +12,17 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/metadata/controller"
-	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // DefaultNodeID is the id of a broker whose configuration and data directory name none.
 const DefaultNodeID = 1
 
-// Options of a Server. Config is required.
+// Options of a Node. Config is required.
 type Options struct {
 	Config  *config.Config
 	Version string
@@ -36,9 +30,6 @@ type Options struct {
 	// Import converts data directories of Apache Kafka in KRaft mode; Apache Kafka cannot use them afterwards. Without
 	// Import, such directories are refused with an ApacheDirError.
 	Import bool
-	// Forming is called every ten seconds once this node has been waiting a while for the other controllers of a new
-	// cluster. It may be nil.
-	Forming func()
 	// Loggers holds the log levels of Logger and of each package's logger. If it is nil, Open creates a registry. If it is
 	// set, Logger must either not filter by level, or be the registry's root logger.
 	Loggers *loggers.Registry
@@ -49,192 +40,58 @@ type Options struct {
 	FS    log.FS
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
 	Ports map[string]int
+	// ManualChecks is for tests that call the Check method of the broker's incidents themselves.
+	ManualChecks bool
 	// NoSync is for a test broker, whose data need not survive a power failure. The embedded store then does not sync to
 	// disk.
 	NoSync bool
 }
 
-// Node is a running broker, together with its logs and its metadata store.
+// Node is one running process of a cluster: its logs, its metadata store and, unless it is only a controller, its broker
+// with all that stands around it.
 type Node struct {
-	logger  *slog.Logger
-	forming func()
-	noSync  bool
-	logs    *log.Manager
-	store   store
-	broker  *broker.Broker
-	closed  bool
-	failed  chan error    // receives the first fatal error; has room for one
-	done    chan struct{} // closed by Close
+	opts      Options
+	logger    *slog.Logger
+	logs      *log.Manager
+	store     store
+	broker    *broker.Broker
+	http      httpListeners
+	adminPort *monitor.Server // nil if the administration port is off
+	closed    bool
+	failed    chan error    // receives the first fatal error; has room for one
+	done      chan struct{} // closed by Close
 
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	producerState *log.ProducerStateConfig // read by all logs
-	stopAudit     func()                   // stops auditing the controller listener; may be nil
-}
+	// serving is nil until the broker serves. Until then, changes of settings are validated against the file.
+	serving atomic.Pointer[broker.Broker]
 
-// Open starts a broker and returns once it serves clients.
-func Open(ctx context.Context, opts Options) (_ *Node, err error) {
-	if opts.Logger == nil {
-		opts.Logger = slog.New(slog.DiscardHandler)
-	}
-	if opts.Loggers == nil {
-		opts.Loggers = loggers.New(slog.LevelInfo)
-	}
-	named := func(name string) *slog.Logger { return opts.Loggers.Logger(name, opts.Logger.Handler()) }
-	c, b := opts.Config, opts.Config.Broker()
-	s := &Node{logger: opts.Logger, forming: opts.Forming, noSync: opts.NoSync, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
-	s.configure(c)
-	metadataDir := "" // directory of the embedded store; empty with any other store
-	if b.ZooKeeper.Connect == "" {
-		metadataDir, err = MetadataDir(c)
-		moved := false // the controllers were replaced while this broker was down
-		if err == nil && (!hasStore(metadataDir) || isBeforeMove(b, metadataDir)) {
-			s.apache, moved, err = findApache(ctx, c, metadataDir, opts.Logger)
-		}
-		if err == nil && s.apache == nil && !moved && !opts.Import {
-			err = CheckApacheDirs(b, metadataDir)
-		}
-	} else {
-		err = refuseEmbedded(b)
-	}
-	if err != nil {
-		return nil, err // nothing has been written yet
-	}
-	defer func() {
-		if err != nil {
-			s.Close(ctx)
-		}
-	}()
-	id := nodeID(b)
-	if b.ZooKeeper.Connect != "" && knownNodeID(b) < 0 {
-		if id, err = drawNodeID(ctx, c, named("zkstore")); err != nil {
-			return nil, err
-		}
-	}
-	// A log keeps everything until the metadata says which settings its topic has. The wait for a controller can be long.
-	untilKnown := drift.KeepAll().Apply(c.Topic(nil), nil)
-	s.logs, err = log.OpenManager(ctx, log.ManagerOptions{
-		Dirs: b.LogDirs, NodeID: id, IdentifyLater: true, Config: untilKnown, Logger: named("log"),
-		ProducerState: s.producerState, ZooKeeper: b.ZooKeeper.Connect != "", FS: opts.FS, Now: opts.Clock.Now,
-		OnDirFailure: func(_ string, err error, left int) {
-			if left == 0 {
-				s.fail(fmt.Errorf("all log dirs have failed: %w", err))
-			}
-		},
-		Cleaner:                 cleanerOptions(b, named("log.cleaner")),
-		RetentionInterval:       b.Log.RetentionCheckInterval,
-		FlushCheckInterval:      b.Log.FlushSchedulerInterval,
-		CheckpointInterval:      b.Log.FlushOffsetCheckpointInterval,
-		StartCheckpointInterval: b.Log.FlushStartOffsetCheckpointInterval,
-		WatermarkInterval:       b.Replication.HighWatermarkCheckpointInterval,
-		ProducerExpirationCheck: b.Log.ProducerIDExpirationCheckInterval,
-	})
-	if err != nil {
-		return nil, err
-	}
-	if metadataDir != "" {
-		if err := s.prepareMove(b, metadataDir); err != nil {
-			return nil, err
-		}
-	}
-	// running is nil until the broker serves. Until then, configuration changes are validated against the file.
-	var running atomic.Pointer[broker.Broker]
-	schema := &config.Schema{Current: func() *config.Config {
-		if b := running.Load(); b != nil {
-			return b.Config()
-		}
-		return c
-	}, Security: func(next *config.Config) error {
-		if b := running.Load(); b != nil {
-			return b.CheckSecurity(next)
-		}
-		return nil
-	}, Node: s.logs.NodeID()}
-	authorizer, err := broker.NewAuthorizer(b.Authorization)
-	if err != nil {
-		return nil, err
-	}
-	controlling := controller.Options{
-		DefaultPartitions: b.Topics.NumPartitions, DefaultReplicationFactor: b.Topics.DefaultReplicationFactor,
-		Schema: schema, SessionTimeout: b.Metadata.BrokerSessionTimeout,
-		Features: broker.SupportedFeatures(),
-	}
-	secretsDir, storeDir := b.LogDirs[0], filepath.Join(metadataDir, raftstore.DirName)
-	embedded := s.embeddedOptions(b, storeDir, controlling, named("raftstore"))
-	switch {
-	case b.ZooKeeper.Connect != "":
-		err = s.openZooKeeper(ctx, c, &running, controlling, named("zkstore"))
-	case s.apache != nil:
-		if err = s.openApache(ctx, c, embedded, named("kraftstore")); !errors.Is(err, errMoved) {
-			metadataDir = "" // Apache's controllers keep the metadata, so there is no store
-			break
-		}
-		s.apache = nil
-		fallthrough
-	default:
-		secretsDir = pepperDir(storeDir, secretsDir)
-		err = s.openEmbedded(ctx, c, embedded, authorizer)
-	}
-	if err != nil {
-		return nil, err
-	}
-	go func() {
-		select {
-		case err := <-s.store.Failed():
-			s.fail(err)
-		case <-s.done:
-		}
-	}()
-	s.logs.Identify(s.store.Image().ClusterID(), metadataDir)
-	if b.Metadata.NoBroker {
-		s.auditControllerListener(b.Audit)
-		return s, nil
-	}
-	scramPepper, err := loadOrCreatePepper(secretsDir, !opts.NoSync)
-	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
-		opts.Logger.Warn("Cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
-	}
-	host := ""
-	if slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Advertised && l.AdvertisedHost == "" }) {
-		host = HostName(ctx)
-	}
-	s.broker, err = broker.Start(ctx, broker.Options{
-		NodeID: s.logs.NodeID(), HostName: host, Config: c, Logs: s.logs, Store: s.store,
-		Authorizer: authorizer, Clustered: s.cluster != nil || s.apache != nil || b.ZooKeeper.Connect != "",
-		ApacheControllers: s.apache != nil,
-		Version:           opts.Version, Logger: opts.Logger, Loggers: opts.Loggers, OnConfig: s.configure,
-		ScramPepper: scramPepper,
-		OnServing:   func(b *broker.Broker) { running.Store(b) },
-		Intercept:   opts.Intercept,
-		Clock:       opts.Clock,
-		Ports:       opts.Ports,
-	})
-	if err != nil {
-		return nil, err
-	}
-	s.auditControllerListener(b.Audit)
-	return s, nil
+	// These end what has been started. Each may be nil.
+	stopAudit      func() // of the controller listener
+	stopBackground func()
+	stopMetrics    func() // of a node that is only a controller
 }
 
 // configure passes the dynamic settings for producer id expiration and compaction on to package log. It is called at startup
 // and after each configuration change.
-func (s *Node) configure(c *config.Config) {
-	s.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
-	if s.logs == nil || s.logs.Cleaner() == nil {
+func (n *Node) configure(c *config.Config) {
+	n.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
+	if n.logs == nil || n.logs.Cleaner() == nil {
 		return
 	}
 	if o := cleanerOptions(c.Broker(), nil); o != nil {
-		if err := s.logs.Cleaner().Configure(*o); err != nil {
-			s.logger.Error("Cannot change the settings of compaction; the old ones stay in force", "err", err)
+		if err := n.logs.Cleaner().Configure(*o); err != nil {
+			n.logger.Error("Cannot change the settings of compaction; the old ones stay in force", "err", err)
 		}
 	}
 }
 
 // directoryID returns the id of the first usable data directory, for a new metadata store. The
 // store is in that directory, unless metadata.log.dir names another.
-func (s *Node) directoryID() protocol.UUID {
-	for _, d := range s.logs.Dirs() {
+func (n *Node) directoryID() protocol.UUID {
+	for _, d := range n.logs.Dirs() {
 		if d.Err == nil {
 			return d.ID
 		}
@@ -276,25 +133,25 @@ func knownNodeID(b *config.Broker) int32 {
 }
 
 // Failed returns a channel that receives a fatal error: the metadata log cannot be written, or no
-// data directory is left. The caller then has to close the server and end the process, as Apache's
+// data directory is left. The caller then has to close the node and end the process, as Apache's
 // broker does.
-func (s *Node) Failed() <-chan error { return s.failed }
+func (n *Node) Failed() <-chan error { return n.failed }
 
-func (s *Node) fail(err error) {
+func (n *Node) fail(err error) {
 	select {
-	case s.failed <- err:
+	case n.failed <- err:
 	default:
 	}
 }
 
 // Broker returns the running broker, or nil on a node that is only a controller.
-func (s *Node) Broker() *broker.Broker { return s.broker }
+func (n *Node) Broker() *broker.Broker { return n.broker }
 
 // Store returns the metadata store.
-func (s *Node) Store() metadata.Store { return s.store }
+func (n *Node) Store() metadata.Store { return n.store }
 
 // NodeID is the broker's id.
-func (s *Node) NodeID() int32 { return s.logs.NodeID() }
+func (n *Node) NodeID() int32 { return n.logs.NodeID() }
 
 // Notes returns the remarks about a configuration that the operator should see at startup. On a standalone node, which no
 // other broker can join, they include the replication factors that can never be reached.
@@ -312,39 +169,51 @@ func EffectiveConfig(c *config.Config) string {
 }
 
 // Close stops the broker and records a clean shutdown. If ctx ends first, the next start has to run recovery.
-func (s *Node) Close(ctx context.Context) error {
-	return s.close(ctx, func() error { return s.logs.Close(ctx) })
+func (n *Node) Close(ctx context.Context) error {
+	return n.close(ctx, func() error { return n.logs.Close(ctx) })
 }
 
 // Discard is Close for a test broker that removes its data directories next. It does not complete the files of the logs.
-func (s *Node) Discard(ctx context.Context) error {
-	return s.close(ctx, func() error { return s.logs.Discard() })
+func (n *Node) Discard(ctx context.Context) error {
+	return n.close(ctx, func() error { return n.logs.Discard() })
 }
 
-func (s *Node) close(ctx context.Context, closeLogs func() error) error {
-	if s.closed {
+func (n *Node) close(ctx context.Context, closeLogs func() error) error {
+	if n.closed {
 		return nil
 	}
-	s.closed = true
-	close(s.done)
-	if s.stopAudit != nil {
-		s.stopAudit()
+	n.closed = true
+	close(n.done)
+	if n.stopAudit != nil {
+		n.stopAudit()
+	}
+	if n.stopBackground != nil {
+		n.stopBackground()
 	}
 	var errs []error
-	if s.broker != nil {
-		errs = append(errs, s.broker.Close(ctx))
+	if n.broker != nil {
+		// HTTP requests in progress still need the broker's connections and coordinators.
+		n.broker.StopServing(ctx)
+		n.http.close()
+		errs = append(errs, n.broker.Close(ctx))
 	}
-	if s.logs != nil {
-		if s.apache != nil && s.apache.store != nil {
-			s.logs.NoteBrokerEpoch(s.apache.store.BrokerEpoch())
+	if n.logs != nil {
+		if n.apache != nil && n.apache.store != nil {
+			n.logs.NoteBrokerEpoch(n.apache.store.BrokerEpoch())
 		}
 		errs = append(errs, closeLogs())
 	}
-	if s.store != nil {
-		errs = append(errs, s.store.Close())
+	if n.store != nil {
+		errs = append(errs, n.store.Close())
 	}
-	if s.cluster != nil {
-		errs = append(errs, s.cluster.close())
+	if n.cluster != nil {
+		errs = append(errs, n.cluster.close())
+	}
+	if n.stopMetrics != nil {
+		n.stopMetrics()
+	}
+	if n.adminPort != nil { // last, so that the process counts as alive during a long stop
+		n.adminPort.Close()
 	}
 	return errors.Join(errs...)
 }

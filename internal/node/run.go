@@ -10,7 +10,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -18,68 +17,52 @@ import (
 // recovery.
 const shutdownTimeout = 5 * time.Minute
 
-// Run runs a node until ctx ends or the node fails.
-func Run(ctx context.Context, o Options, besideBroker func(context.Context, *Node, Options) func()) error {
+// Run runs a node until ctx ends or the node fails. Unlike [Open], it also opens the administration port at its default
+// address. It logs the lines of Apache Kafka for which scripts wait, and reports to systemd.
+func Run(ctx context.Context, o Options) error {
 	began, c, logger := time.Now(), o.Config, o.Logger
 	LogConfiguration(c, logger)
 	logger.Info(EffectiveConfig(c))
-	port, err := openAdmin(ctx, c, o.Version, logger)
-	if err != nil {
-		return err
-	}
-	if port != nil {
-		defer port.Close()
-		o.Forming = port.SetForming
-	}
-	s, err := Open(ctx, o)
+	n, err := open(ctx, o, true)
 	if err != nil {
 		return err
 	}
 	var listeners []broker.Listener // none on a node that only keeps the metadata
-	if running := s.Broker(); running != nil {
+	if running := n.Broker(); running != nil {
 		listeners = running.Listeners()
-		if port != nil {
-			port.SetBroker(running)
-		}
-	} else if port != nil {
-		controller := broker.NewClusterMetrics(s.NodeID(), s.Store())
-		defer controller.Close()
-		port.SetBroker(controllerOnly{controller})
 	}
 	for _, l := range listeners {
 		logger.Info("Awaiting socket connections on " + l.Address + " (" + l.Name + ")")
 	}
 	if len(listeners) > 0 {
-		image := s.Store().Image()
-		current, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(s.NodeID())), image.Config(metadata.BrokerResource, ""))
-		logger.Info(durability(current))
+		image := n.Store().Image()
+		current, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(n.NodeID())), image.Config(metadata.BrokerResource, ""))
+		logger.Info(durabilityLine(current))
 	}
-	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", s.NodeID()), "Kafka Server started"
+	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", n.NodeID()), "Kafka Server started"
 	if c.Broker().ZooKeeper.Connect != "" {
-		name, started = fmt.Sprintf("[KafkaServer id=%d]", s.NodeID()), "started"
-	} else if s.Broker() != nil { // the Testcontainers libraries wait for the following log line
-		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", s.NodeID()))
+		name, started = fmt.Sprintf("[KafkaServer id=%d]", n.NodeID()), "started"
+	} else if n.Broker() != nil { // the Testcontainers libraries wait for the following log line
+		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", n.NodeID()))
 	}
 	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String())
-	for _, line := range places(c, listeners, port, s.Broker()) {
+	for _, line := range n.locationLines(listeners) {
 		logger.Info(line)
 	}
 	if err := notifySystemd("READY=1"); err != nil {
 		logger.Warn("Cannot tell systemd that the broker is ready", "err", err)
 	}
-	stopBeside := besideBroker(ctx, s, o)
 	var failure error
 	select {
 	case <-ctx.Done():
-	case failure = <-s.Failed():
+	case failure = <-n.Failed():
 		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure)
 	}
-	stopBeside()
 	notifySystemd("STOPPING=1") // only updates the status that systemd shows
 	logger.Info(name + " shutting down")
 	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+c.Broker().Network.ShutdownWait)
 	defer cancel()
-	if err := errors.Join(failure, s.Close(closing)); err != nil {
+	if err := errors.Join(failure, n.Close(closing)); err != nil {
 		return err
 	}
 	logger.Info("shut down completed")
@@ -103,8 +86,9 @@ func LogConfiguration(c *config.Config, logger *slog.Logger) {
 	}
 }
 
-// places returns log lines that say where the data, the listeners, the metrics and the console are.
-func places(c *config.Config, listeners []broker.Listener, port *monitor.Server, running *broker.Broker) []string {
+// locationLines returns log lines that say where the data, the listeners, the metrics and the console are.
+func (n *Node) locationLines(listeners []broker.Listener) []string {
+	c := n.opts.Config
 	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
 	for _, l := range listeners {
 		if l.Advertised == "" {
@@ -118,28 +102,28 @@ func places(c *config.Config, listeners []broker.Listener, port *monitor.Server,
 		}
 		lines = append(lines, "Clients connect to "+l.Advertised+" ("+l.Protocol.String()+protection+")")
 	}
-	if port != nil {
-		lines = append(lines, "Metrics are at http://"+port.Address()+"/metrics")
+	if n.adminPort != nil {
+		lines = append(lines, "Metrics are at http://"+n.adminPort.Address()+"/metrics")
 	}
 	for _, place := range []struct {
 		text string
 		l    *config.Listener
 		path string
 	}{{"The console is at ", c.Broker().Console, ""}, {"Other machines can read metrics at ", c.Broker().Metrics, "/metrics"}} {
-		if place.l == nil || running == nil {
+		if place.l == nil || n.broker == nil {
 			continue
 		}
 		scheme := "http"
 		if place.l.Protocol.TLS() {
 			scheme = "https"
 		}
-		lines = append(lines, place.text+scheme+"://"+running.HTTPAddress(place.l.Name)+place.path)
+		lines = append(lines, place.text+scheme+"://"+n.HTTPAddress(place.l.Name)+place.path)
 	}
 	return lines
 }
 
-// durability returns a log line that says whether acknowledged records survive a power failure.
-func durability(c *config.Config) string {
+// durabilityLine returns a log line that says whether acknowledged records survive a power failure.
+func durabilityLine(c *config.Config) string {
 	switch value, _ := c.Value("barnabas.durable"); value {
 	case "on":
 		return "Records are on the disk before they are acknowledged (barnabas.durable=on)"

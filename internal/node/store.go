@@ -25,22 +25,22 @@ type store interface {
 }
 
 // embeddedOptions returns the options of an embedded store in dir, apart from its cluster and its first records.
-func (s *Node) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
+func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
 	return raftstore.Options{
-		Dir: dir, NodeID: s.logs.NodeID(), DirectoryID: s.directoryID(),
+		Dir: dir, NodeID: n.logs.NodeID(), DirectoryID: n.directoryID(),
 		Controller:        decisions,
 		RebalanceInterval: b.Replication.LeaderImbalanceCheckInterval,
 		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
 		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
-		NoSync:            s.noSync,
-		Forming:           s.forming,
+		NoSync:            n.opts.NoSync,
+		Forming:           n.noteForming,
 		Logger:            logger,
 	}
 }
 
 // openEmbedded opens the embedded store, alone or as one node of a cluster.
-func (s *Node) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
+func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
 	b, dir, logger := c.Broker(), options.Dir, options.Logger
 	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
@@ -50,10 +50,10 @@ func (s *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	if err != nil {
 		return err
 	}
-	clusterID := s.logs.ClusterID()
+	clusterID := n.logs.ClusterID()
 	if copied != nil {
 		if !raftstore.Exists(dir) {
-			if err := copied.check(s.logs); err != nil {
+			if err := copied.check(n.logs); err != nil {
 				return err
 			}
 		}
@@ -64,25 +64,25 @@ func (s *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			logger.Info("The cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
 			return copied.Records, nil
 		}
-		records, err := s.importKRaft(ctx, c, filepath.Dir(dir), apache)
-		if n := s.logs.Count(); err == nil && n > 0 && len(records) == 0 {
+		records, err := n.importKRaft(ctx, c, filepath.Dir(dir), apache)
+		if count := n.logs.Count(); err == nil && count > 0 && len(records) == 0 {
 			err = fmt.Errorf("the data directories hold partitions (%d), but there is no cluster in the metadata store %s: a new cluster would not know them; "+
-				"restore the metadata store, or move the partitions away", n, dir)
+				"restore the metadata store, or move the partitions away", count, dir)
 		}
 		return records, err
 	})
-	if s.cluster, err = s.joinCluster(ctx, c, authorizer); err != nil {
+	if n.cluster, err = n.joinCluster(ctx, c, authorizer); err != nil {
 		return err
 	}
-	if (s.cluster == nil || s.cluster.onlyVoter) && !raftstore.Exists(dir) {
+	if (n.cluster == nil || n.cluster.onlyVoter) && !raftstore.Exists(dir) {
 		if _, err := initial(); err != nil {
 			return err // fail before a new store is created
 		}
 	}
 	options.ClusterID, options.Initial, options.ContinuesLog = clusterID, initial, copied == nil
-	if s.cluster != nil {
-		s.cluster.configure(&options)
-		if s.cluster.votes {
+	if n.cluster != nil {
+		n.cluster.configure(&options)
+		if n.cluster.votes {
 			options.Inherited = func() (*raftstore.Inherited, error) {
 				if copied != nil {
 					return &raftstore.Inherited{Epoch: copied.ControllerEpoch, End: copied.TimeMs}, nil
@@ -99,9 +99,9 @@ func (s *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	if err != nil {
 		return fmt.Errorf("open the metadata store: %w", err)
 	}
-	s.store = opened
-	if s.cluster != nil {
-		s.cluster.onStoreOpened(opened)
+	n.store = opened
+	if n.cluster != nil {
+		n.cluster.onStoreOpened(opened)
 		if err := finishMove(filepath.Dir(dir), opened); err != nil {
 			return err
 		}

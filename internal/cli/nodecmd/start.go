@@ -90,7 +90,7 @@ func start(options config.Options, imports bool, version string, stdout, stderr 
 	}
 	limitMemory(logger)
 	go returnMemory(ctx)
-	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports}, besideBroker)
+	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err)
 		fmt.Fprintln(stderr, "barnabas:", err)

@@ -35,7 +35,7 @@ func secured(more ...string) []string {
 		"connection.failed.authentication.delay.ms=0", "barnabas.console.listener=HTTP://127.0.0.1:0"}, more...)
 }
 
-func address(b *brokertest.Broker) string { return "http://" + b.Broker().HTTPAddress("CONSOLE") }
+func address(b *brokertest.Broker) string { return "http://" + b.Address("CONSOLE") }
 
 // person uses the console as a browser without scripts does.
 type person struct {

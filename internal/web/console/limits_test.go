@@ -19,7 +19,7 @@ import (
 
 func dial(t *testing.T, b *brokertest.Broker) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", b.Broker().HTTPAddress("CONSOLE"))
+	c, err := net.Dial("tcp", b.Address("CONSOLE"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestConnectionsOfOneClientAreLimited(t *testing.T) {
 func TestRequestSizesAreLimited(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
 	alice := logIn(t, b, "alice", "secret")
-	_, port, _ := net.SplitHostPort(b.Broker().HTTPAddress("CONSOLE"))
+	_, port, _ := net.SplitHostPort(b.Address("CONSOLE"))
 	session := fmt.Sprintf("Cookie: barnabas-%s=%s\r\n", port, alice.cookie())
 	form := func(path, cookie string, size int) string {
 		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\n%sContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 1000000000\r\n\r\n%s",
@@ -112,7 +112,7 @@ func TestRequestSizesAreLimited(t *testing.T) {
 // The client declares a large upload and waits for "100 Continue", which the server sends when a page reads the body.
 func TestMultipartBodyIsNeverRead(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
-	_, port, _ := net.SplitHostPort(b.Broker().HTTPAddress("CONSOLE"))
+	_, port, _ := net.SplitHostPort(b.Address("CONSOLE"))
 	session := fmt.Sprintf("Cookie: barnabas-%s=%s\r\n", port, logIn(t, b, "alice", "secret").cookie())
 	for _, tt := range []struct {
 		request, cookie string

@@ -197,7 +197,7 @@ func TestRecordsByKeyAndLive(t *testing.T) {
 
 func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
 	b := brokertest.Start(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")...)
-	registry, err := sr.NewClient(sr.URLs("http://"+b.Broker().HTTPAddress("HTTP")), sr.BasicAuth("alice", "secret"))
+	registry, err := sr.NewClient(sr.URLs("http://"+b.Address("HTTP")), sr.BasicAuth("alice", "secret"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -235,7 +235,7 @@ func TestCookieGoesOverTLSAlone(t *testing.T) {
 	b := brokertest.Start(t, secured(withTLS(t)...)...)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	defer client.CloseIdleConnections()
-	resp, err := client.Get("https://" + b.Broker().HTTPAddress("CONSOLE"))
+	resp, err := client.Get("https://" + b.Address("CONSOLE"))
 	if err != nil {
 		t.Fatal(err)
 	}

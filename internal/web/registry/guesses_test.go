@@ -42,7 +42,7 @@ func TestGuessingPasswordsByBasicIsSlow(t *testing.T) {
 
 func TestGuessesDoNotStopAConnectionThatHasLoggedIn(t *testing.T) {
 	b := guarded(t)
-	address := b.Broker().HTTPAddress("HTTP")
+	address := b.Address("HTTP")
 	connect := func() (ask func(password string) (status int)) {
 		c, err := net.Dial("tcp", address)
 		if err != nil {

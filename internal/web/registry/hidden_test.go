@@ -15,7 +15,7 @@ type hiddenCall struct{ user, method, path, body string }
 
 func (c *hiddenCall) answer(t *testing.T, b *brokertest.Broker) string {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), c.method, "http://"+b.Broker().HTTPAddress("HTTP")+c.path, strings.NewReader(c.body))
+	r, err := http.NewRequestWithContext(t.Context(), c.method, "http://"+b.Address("HTTP")+c.path, strings.NewReader(c.body))
 	if err != nil {
 		t.Fatal(err)
 	}

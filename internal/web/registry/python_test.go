@@ -31,7 +31,7 @@ func TestConfluentsPythonSerializer(t *testing.T) {
 	allow(t, b, "User:bob", topic, "orders", create)
 	allow(t, b, "User:bob", group, "none", read)
 	allow(t, b, "User:bob", topic, "invoices", write)
-	cmd := exec.CommandContext(t.Context(), "python3", "testdata/serialize.py", b.Address(), "http://"+b.Broker().HTTPAddress("HTTP"))
+	cmd := exec.CommandContext(t.Context(), "python3", "testdata/serialize.py", b.Address(), "http://"+b.Address("HTTP"))
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+libs)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

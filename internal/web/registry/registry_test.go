@@ -34,7 +34,7 @@ const (
 
 func client(t *testing.T, b *brokertest.Broker, user string) *sr.Client {
 	t.Helper()
-	opts := []sr.ClientOpt{sr.URLs("http://" + b.Broker().HTTPAddress("HTTP"))}
+	opts := []sr.ClientOpt{sr.URLs("http://" + b.Address("HTTP"))}
 	if user != "" {
 		name, password, _ := strings.Cut(user, ":")
 		opts = append(opts, sr.BasicAuth(name, password))
@@ -361,7 +361,7 @@ func TestCertificateIsALogin(t *testing.T) {
 			}
 			c.Certificates = []tls.Certificate{certificate}
 		}
-		client, err := sr.NewClient(sr.URLs("https://"+b.Broker().HTTPAddress("HTTPS")), sr.DialTLSConfig(c))
+		client, err := sr.NewClient(sr.URLs("https://"+b.Address("HTTPS")), sr.DialTLSConfig(c))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -482,7 +482,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		status              int
 	}{
 		{"a client", "Accept", "*/*", 200},
-		{"a page of this server", "Origin", "http://" + b.Broker().HTTPAddress("HTTP"), 200},
+		{"a page of this server", "Origin", "http://" + b.Address("HTTP"), 200},
 		{"a page of another site", "Origin", "http://other.example", 403},
 		{"a page of another site that only reads", "Sec-Fetch-Site", "cross-site", 403},
 		{"a name that was made to lead here", "Host", "other.example", 421},
@@ -490,7 +490,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		{"the name of this machine", "Host", own + ":8081", 200},
 		{"localhost", "Host", "localhost:8081", 200},
 	} {
-		r, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+b.Broker().HTTPAddress("HTTP")+"/subjects", nil)
+		r, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+b.Address("HTTP")+"/subjects", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

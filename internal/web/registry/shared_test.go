@@ -48,7 +48,7 @@ func TestHalfClosedConnectionDoesNotSkipTheQuota(t *testing.T) {
 		t.Fatal(err, results)
 	}
 	play(t, b, `alice POST /subjects/orders-value/versions {"schema":"\"int\""} -> 200`)
-	address := b.Broker().HTTPAddress("HTTP")
+	address := b.Address("HTTP")
 	for range 100 {
 		c, err := net.Dial("tcp", address)
 		if err != nil {

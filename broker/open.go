@@ -1,0 +1,257 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/admin"
+	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
+	"github.com/barnabas-broker/barnabas/broker/fetch"
+	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/lifecycle"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/produce"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/broker/share"
+	"github.com/barnabas-broker/barnabas/broker/telemetry"
+	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// otherFiles is the number of file descriptors that the broker needs in addition to segments and clients: for the metadata
+// store, checkpoints, the administration port, and key and certificate files.
+const otherFiles = 96
+
+// Open builds a broker and binds its listeners. The broker does not register or accept connections before [Broker.Start].
+// The caller must call Close, also if Start fails.
+func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
+	if opts.Authorizer == nil {
+		if opts.Authorizer, err = NewAuthorizer(opts.Config.Broker().Authorization); err != nil {
+			return nil, err
+		}
+	}
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Loggers == nil {
+		opts.Loggers = loggers.New(slog.LevelInfo)
+	}
+	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs}
+	b.processor.begin()
+	b.buildContext()
+	b.buildAPITable()
+	b.buildDataPath()
+	if err := b.buildControlPath(); err != nil {
+		return nil, err
+	}
+	if err := b.openConnections(ctx); err != nil {
+		b.Close(ctx)
+		return nil, err
+	}
+	b.buildCoordinators()
+	b.incidents = b.newWatch()
+	b.Replicas = replication.NewManager(b.replicationOptions())
+	return b, nil
+}
+
+// namedLogger returns the logger of one part of the broker.
+func (b *Broker) namedLogger(name string) *slog.Logger {
+	return b.opts.Loggers.Logger(name, b.opts.Logger.Handler())
+}
+
+// buildContext builds what the handlers of all APIs use.
+func (b *Broker) buildContext() {
+	b.live.Store(b.opts.Config)
+	b.Context = &request.Context{
+		NodeID:   b.opts.NodeID,
+		Logger:   b.namedLogger("broker"),
+		Metadata: b.opts.Store,
+		Config:   b.live.Load,
+		Quotas:   newQuotas(b.opts.Config.Broker().Quota),
+		Access:   b.opts.Authorizer,
+		Clock:    b.opts.Clock,
+	}
+	b.Ctx, b.cancel = context.WithCancel(context.Background())
+	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)
+	b.Refusals.Every = 10 * time.Second
+	b.Refusals.Most = 1024
+	b.recorder = b.newRecorder()
+	b.OnRefusal = b.recorder.RecordRefusal
+}
+
+// buildAPITable chooses the APIs that the broker serves with its kind of metadata store.
+func (b *Broker) buildAPITable() {
+	b.table = apiTable()
+	if b.directed, _ = b.opts.Store.(directedStore); b.directed != nil {
+		b.table = directedTable()
+	}
+	if b.opts.ApacheControllers {
+		b.requireFeatures()
+	}
+	if b.opts.Intercept != nil {
+		b.interceptAll(b.opts.Intercept)
+	}
+	b.apis = newAPIIndex(b.table)
+	b.apis[protocol.KeyEnvelope] = &envelopeAPI
+	for _, a := range b.apis {
+		if a != nil {
+			b.Rights[a.Key] = a.needs
+		}
+	}
+}
+
+// buildDataPath builds the socket server and the handlers of Produce and Fetch.
+func (b *Broker) buildDataPath() {
+	c := b.opts.Config.Broker()
+	b.Sockets = network.New(network.Options{
+		Handler:            connectionHandler{b.handlers},
+		Settings:           serverSettings(b.opts.Config),
+		Logger:             b.Logger,
+		Repeats:            &b.Refusals,
+		IsBetweenNodes:     b.Context.IsBetweenNodes,
+		ReservedFiles:      b.logs.MaxOpenSegments() + otherFiles + b.opts.ReservedFiles,
+		MaxRequestBytes:    int(c.Network.SocketRequestMaxBytes),
+		RequestMemoryBytes: c.Network.QueuedMaxRequestBytes,
+		RateWindow:         c.Quota.WindowSize,
+		RateWindows:        c.Quota.WindowCount,
+	})
+	b.fetches = fetch.New(b.Context, fetch.Options{
+		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
+		SessionMemory: b.Sockets.Memory.Limit(),
+		Sending:       lifecycle.SendingThrottle(b.Context),
+	})
+	b.produces = produce.New(b.Context, produce.Options{
+		Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
+			b.transactions.Verify(w, partitions, done) // b.transactions is built later
+		},
+		MayBeReplaced:      func() bool { return b.directed != nil && b.directed.MayBeReplaced() },
+		RemoveKnownSchemas: b.opts.RemoveKnownSchemas,
+	})
+}
+
+// buildControlPath builds authentication, the broker's membership in the cluster, and the handlers of the Admin APIs.
+// Nothing runs yet, so an error leaves nothing to close.
+func (b *Broker) buildControlPath() (err error) {
+	if b.telemetry, err = telemetry.New(b.opts.Config.Broker().Telemetry, b.Logger); err != nil {
+		return err
+	}
+	b.apiVersions.Store(b.supportedVersions())
+	if err := b.readSecret(); err != nil {
+		return err
+	}
+	b.ByProof = b.secret != nil
+	b.security = security.New(security.Options{
+		NodeID:         b.NodeID,
+		Config:         b.opts.Config,
+		Store:          b.Metadata,
+		Logger:         b.Logger,
+		Clock:          b.Clock,
+		ScramPepper:    b.opts.ScramPepper,
+		APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max,
+	})
+	b.node = lifecycle.New(b.Context, lifecycle.Options{
+		Clustered: b.opts.Clustered,
+		Directed:  b.directed != nil,
+		Logs:      b.logs,
+		Features:  SupportedFeatures(),
+		Endpoints: b.endpoints,
+		Ready:     b.Ready,
+	})
+	b.admin = admin.New(b.Context, admin.Options{
+		Clustered:   b.opts.Clustered,
+		Directed:    b.directed != nil,
+		Logs:        b.logs,
+		Loggers:     b.opts.Loggers,
+		Tokens:      b.security.Tokens(),
+		MoveReplica: b.node.MoveReplica,
+		WaitLoaded:  b.waitForCoordinator,
+		Reports:     b.reports,
+	})
+	b.drift = b.newDriftMonitor()
+	return nil
+}
+
+// openConnections binds the listeners for clients and brokers, and prepares the connections to other brokers.
+func (b *Broker) openConnections(ctx context.Context) error {
+	for _, l := range b.opts.Config.Broker().Listeners {
+		if l.Controller {
+			continue
+		}
+		bound, err := b.listen(ctx, l)
+		if err != nil {
+			return err
+		}
+		b.listeners = append(b.listeners, bound)
+	}
+	b.peers = brokerclient.New(b.Context, b.secret)
+	if b.opts.Clustered {
+		if err := b.peers.Configure(b.opts.Config); err != nil {
+			return err
+		}
+	}
+	b.offsets = brokerclient.NewOffsetSearcher(b.peers)
+	return nil
+}
+
+// buildCoordinators builds the coordinators of share states, groups and transactions. Each uses the one before it.
+func (b *Broker) buildCoordinators() {
+	c := b.opts.Config.Broker()
+	b.shares = share.New(b.Context, share.Options{
+		PruneInterval: c.ShareState.PruneInterval,
+		Logger:        b.namedLogger("share"),
+		Peers:         b.peers,
+		Offsets:       b.offsets,
+		SessionMemory: b.Sockets.Memory.Limit(),
+		EnsureTopic:   b.admin.EnsureTopic,
+	})
+	b.groups = group.New(group.Options{
+		Config:  b.groupConfig(),
+		Storage: internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic},
+		Shares:  b.shares.States(),
+		Clock:   b.Clock,
+		Logger:  b.namedLogger("group"),
+	})
+	b.shares.Start(b.groups)
+	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
+	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
+		Config:          transactionConfig(c),
+		Logger:          b.namedLogger("txn"),
+		Peers:           b.peers,
+		Groups:          b.groups,
+		GroupHandlers:   b.groupAPIs,
+		BrokerEpoch:     b.node.Epoch,
+		EnsureTopic:     b.admin.EnsureTopic,
+		StateDurability: func() log.Durability { return b.durabilityOf(b.Image(), txn.StateTopic) },
+	})
+}
+
+func (b *Broker) replicationOptions() replication.Options {
+	c := b.opts.Config.Broker().Replication
+	return replication.Options{
+		BrokerID:    b.NodeID,
+		Logs:        b.logs,
+		Logger:      b.namedLogger("replication"),
+		Controller:  b.Metadata,
+		BrokerEpoch: b.node.Epoch,
+		IsEligible:  b.node.MayBeInSync,
+		IsAlive:     func(id int32) bool { return b.Image().IsAlive(id) },
+		Connect: func(ctx context.Context, id int32) (replication.LeaderConnection, error) {
+			return b.peers.Connect(ctx, id)
+		},
+		ReplicaLagMax:          c.LagTimeMax,
+		FetchMaxBytes:          c.FetchResponseMaxBytes,
+		FetchPartitionMaxBytes: c.FetchMaxBytes,
+		FetchMinBytes:          c.FetchMinBytes,
+		FetchMaxWait:           c.FetchWaitMax,
+		FetchBackoff:           c.FetchBackoff,
+		Throttle:               lifecycle.CopyingThrottle(b.Context),
+		CatchUpGently:          func() bool { return b.Config().Broker().Replication.CatchUpGently },
+	}
+}

@@ -1,0 +1,163 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Start registers the broker with the metadata store, makes it leader or follower of its partitions as the metadata says,
+// and loads the coordinators' partitions. It accepts connections last, so that every client that can connect is served.
+func (b *Broker) Start(ctx context.Context) error {
+	if err := b.register(ctx); err != nil {
+		return err
+	}
+	if err := b.followMetadata(ctx); err != nil {
+		return err
+	}
+	seeded, err := b.security.SeedScramUsers(ctx, b.Metadata)
+	if err != nil {
+		return err
+	}
+	if b.opts.Clustered {
+		if err := b.node.Unfence(ctx); err != nil {
+			return err
+		}
+		b.node.KeepAlive()
+	}
+	// Open the audit log after Unfence, because its topic cannot be created while all brokers are fenced.
+	if err := b.openAudit(ctx, b.opts.Config.Broker().Audit); err != nil {
+		return err
+	}
+	if seeded != nil {
+		b.Audit.RecordAsync(*seeded)
+	}
+	if b.opts.OnServing != nil {
+		b.opts.OnServing(b)
+	}
+	b.security.Start()
+	b.Sockets.Serve()
+	b.recorder.Start(b.Ctx)
+	b.comparing.Go(func() { b.drift.Run(b.Ctx) })
+	b.ready.Store(true)
+	return nil
+}
+
+func (b *Broker) register(ctx context.Context) (err error) {
+	if b.opts.ApacheControllers { // they refuse the registration until the session of the previous process has expired
+		err = b.Sockets.RefuseDuring(ctx, b.node.Register)
+	} else {
+		err = b.node.Register(ctx)
+	}
+	if err == nil && !b.opts.Clustered { // in a cluster, Unfence does this
+		b.node.AssignDirs(ctx)
+	}
+	return err
+}
+
+// followMetadata applies the present metadata and subscribes to its changes.
+func (b *Broker) followMetadata(ctx context.Context) error {
+	b.unsubscribe = []func(){
+		b.Metadata.Subscribe(b.applyToReplicas), // first: a coordinator needs the replicas of the same change
+		b.Metadata.Subscribe(b.applyToCoordinators),
+		b.Metadata.Subscribe(b.applyToSecurity),
+	}
+	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
+	if b.directed != nil {
+		b.directed.Direct(b.followController)
+	}
+	if err := b.Config().CheckProfile(); err != nil {
+		return fmt.Errorf("a dynamic setting violates security.profile: %w; start a broker with security.profile=default and delete the setting", err)
+	}
+	// With ZooKeeper, waiting for the coordinators could deadlock. This broker may already lead a coordinator's partition,
+	// the coordinator finishes loading only when that partition is replicated, and followers cannot fetch until this broker
+	// accepts connections.
+	if b.directed != nil {
+		return nil
+	}
+	return b.waitForCoordinators(ctx)
+}
+
+// waitForCoordinator waits until the coordinator that keeps its state in a topic has loaded the partitions that this
+// broker leads. It returns at once if the topic has no coordinator.
+func (b *Broker) waitForCoordinator(ctx context.Context, topic string) error {
+	if c := b.coordinatorOf(topic); c != nil {
+		return c.WaitLoaded(ctx)
+	}
+	return nil
+}
+
+// waitForCoordinators waits until all coordinators have loaded the partitions that this broker leads.
+func (b *Broker) waitForCoordinators(ctx context.Context) error {
+	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
+		if err := b.waitForCoordinator(ctx, topic); err != nil {
+			return fmt.Errorf("load the coordinator of %s: %w", topic, err)
+		}
+	}
+	return nil
+}
+
+// StopServing hands over the broker's leaderships and closes its listeners. Open connections are served until Close. A
+// second call does nothing.
+func (b *Broker) StopServing(ctx context.Context) {
+	b.stopServing.Do(func() {
+		b.node.Resign(ctx)
+		b.ready.Store(false)
+		b.Sockets.CloseListeners()
+	})
+}
+
+// Close calls StopServing, and then closes the coordinators, the connections and the partitions. The caller closes the logs
+// and the store.
+func (b *Broker) Close(ctx context.Context) error {
+	b.StopServing(ctx)
+	b.recorder.Close()
+	if b.groups != nil {
+		b.groups.Close()
+	}
+	if b.transactions != nil {
+		b.transactions.Close()
+	}
+	if b.shares != nil {
+		b.shares.Close()
+		b.offsets.Close()
+	}
+	b.Sockets.Close()
+	b.Audit.Summarize()
+	if b.auditTopic != nil {
+		b.auditTopic.flushAndStop()
+	}
+	defer b.Audit.Close()
+	b.cancel()
+	b.comparing.Wait()
+	for _, unsubscribe := range b.unsubscribe {
+		unsubscribe()
+	}
+	if b.cluster != nil {
+		b.cluster.Close()
+	}
+	if b.Replicas != nil {
+		b.Replicas.Close()
+	}
+	done := make(chan struct{})
+	go func() {
+		b.Sockets.Wait()
+		if b.groupAPIs != nil {
+			b.admin.Wait()
+			b.node.Wait()
+			b.groupAPIs.Wait()
+			b.shares.Wait()
+			b.peers.Wait()
+		}
+		b.security.Close()
+		close(done)
+	}()
+	select {
+	case <-done:
+		b.telemetry.Close()
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("some background tasks did not finish: %w", ctx.Err())
+	}
+}

@@ -1,0 +1,252 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
+)
+
+// Open starts a node and returns once it serves clients. The administration port is opened only if the configuration names
+// its address; see [Run].
+func Open(ctx context.Context, opts Options) (*Node, error) {
+	return open(ctx, opts, opts.Config.IsSet(adminListenerKey))
+}
+
+func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err error) {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Loggers == nil {
+		opts.Loggers = loggers.New(slog.LevelInfo)
+	}
+	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
+	n.configure(opts.Config)
+	defer func() {
+		if err != nil {
+			n.Close(ctx)
+		}
+	}()
+	if withAdminPort {
+		if err := n.openAdminPort(ctx); err != nil {
+			return nil, err
+		}
+	}
+	metadataDir, err := n.chooseStore(ctx)
+	if err != nil {
+		return nil, err // nothing has been written yet
+	}
+	if err := n.openLogs(ctx); err != nil {
+		return nil, err
+	}
+	b := opts.Config.Broker()
+	authorizer, err := broker.NewAuthorizer(b.Authorization)
+	if err != nil {
+		return nil, err
+	}
+	secretsDir, err := n.openStore(ctx, metadataDir, authorizer)
+	if err != nil {
+		return nil, err
+	}
+	if !b.Metadata.NoBroker {
+		if err := n.startBroker(ctx, secretsDir, authorizer); err != nil {
+			return nil, err
+		}
+	}
+	n.auditControllerListener(b.Audit)
+	n.reportOnAdminPort()
+	return n, nil
+}
+
+// namedLogger returns the logger of one part of the node.
+func (n *Node) namedLogger(name string) *slog.Logger {
+	return n.opts.Loggers.Logger(name, n.logger.Handler())
+}
+
+// chooseStore decides which metadata store the node uses, and refuses data directories that belong to another kind. It
+// writes nothing. It sets n.apache if the controllers are Apache Kafka's. metadataDir is empty with ZooKeeper.
+func (n *Node) chooseStore(ctx context.Context) (metadataDir string, err error) {
+	c := n.opts.Config
+	b := c.Broker()
+	if b.ZooKeeper.Connect != "" {
+		return "", refuseEmbedded(b)
+	}
+	if metadataDir, err = MetadataDir(c); err != nil {
+		return "", err
+	}
+	moved := false // the controllers were replaced while this broker was down
+	if !hasStore(metadataDir) || isBeforeMove(b, metadataDir) {
+		if n.apache, moved, err = findApache(ctx, c, metadataDir, n.logger); err != nil {
+			return "", err
+		}
+	}
+	if n.apache == nil && !moved && !n.opts.Import {
+		err = CheckApacheDirs(b, metadataDir)
+	}
+	return metadataDir, err
+}
+
+// openLogs opens the data directories and recovers their logs.
+func (n *Node) openLogs(ctx context.Context) (err error) {
+	c := n.opts.Config
+	b := c.Broker()
+	id := nodeID(b)
+	if b.ZooKeeper.Connect != "" && knownNodeID(b) < 0 {
+		if id, err = drawNodeID(ctx, c, n.namedLogger("zkstore")); err != nil {
+			return err
+		}
+	}
+	n.logs, err = log.OpenManager(ctx, log.ManagerOptions{
+		Dirs:          b.LogDirs,
+		NodeID:        id,
+		IdentifyLater: true,
+		// A log keeps everything until the metadata says which settings its topic has. The wait for a controller can be long.
+		Config:        drift.KeepAll().Apply(c.Topic(nil), nil),
+		Logger:        n.namedLogger("log"),
+		ProducerState: n.producerState,
+		ZooKeeper:     b.ZooKeeper.Connect != "",
+		FS:            n.opts.FS,
+		Now:           n.opts.Clock.Now,
+		OnDirFailure: func(_ string, err error, left int) {
+			if left == 0 {
+				n.fail(fmt.Errorf("all log dirs have failed: %w", err))
+			}
+		},
+		Cleaner:                 cleanerOptions(b, n.namedLogger("log.cleaner")),
+		RetentionInterval:       b.Log.RetentionCheckInterval,
+		FlushCheckInterval:      b.Log.FlushSchedulerInterval,
+		CheckpointInterval:      b.Log.FlushOffsetCheckpointInterval,
+		StartCheckpointInterval: b.Log.FlushStartOffsetCheckpointInterval,
+		WatermarkInterval:       b.Replication.HighWatermarkCheckpointInterval,
+		ProducerExpirationCheck: b.Log.ProducerIDExpirationCheckInterval,
+	})
+	return err
+}
+
+// openStore opens the metadata store that chooseStore has chosen, and writes the cluster's id to the data directories. It
+// returns the directory for the node's own secrets.
+func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl.Authorizer) (secretsDir string, err error) {
+	c := n.opts.Config
+	b := c.Broker()
+	if metadataDir != "" {
+		if err := n.prepareMove(b, metadataDir); err != nil {
+			return "", err
+		}
+	}
+	secretsDir = b.LogDirs[0]
+	storeDir := filepath.Join(metadataDir, raftstore.DirName)
+	controlling := n.controllerOptions()
+	embedded := n.embeddedOptions(b, storeDir, controlling, n.namedLogger("raftstore"))
+	switch {
+	case b.ZooKeeper.Connect != "":
+		err = n.openZooKeeper(ctx, c, &n.serving, controlling, n.namedLogger("zkstore"))
+	case n.apache != nil:
+		if err = n.openApache(ctx, c, embedded, n.namedLogger("kraftstore")); !errors.Is(err, errMoved) {
+			metadataDir = "" // Apache's controllers keep the metadata, so there is no store
+			break
+		}
+		n.apache = nil
+		fallthrough
+	default:
+		secretsDir = pepperDir(storeDir, secretsDir)
+		err = n.openEmbedded(ctx, c, embedded, authorizer)
+	}
+	if err != nil {
+		return "", err
+	}
+	go func() {
+		select {
+		case err := <-n.store.Failed():
+			n.fail(err)
+		case <-n.done:
+		}
+	}()
+	n.logs.Identify(n.store.Image().ClusterID(), metadataDir)
+	return secretsDir, nil
+}
+
+// controllerOptions returns the options with which this node decides while it is the controller.
+func (n *Node) controllerOptions() controller.Options {
+	b := n.opts.Config.Broker()
+	return controller.Options{
+		DefaultPartitions:        b.Topics.NumPartitions,
+		DefaultReplicationFactor: b.Topics.DefaultReplicationFactor,
+		SessionTimeout:           b.Metadata.BrokerSessionTimeout,
+		Features:                 broker.SupportedFeatures(),
+		Schema: &config.Schema{
+			Node: n.logs.NodeID(),
+			Current: func() *config.Config {
+				if b := n.serving.Load(); b != nil {
+					return b.Config()
+				}
+				return n.opts.Config
+			},
+			Security: func(next *config.Config) error {
+				if b := n.serving.Load(); b != nil {
+					return b.CheckSecurity(next)
+				}
+				return nil
+			},
+		},
+	}
+}
+
+// startBroker starts the broker and what stands around it. All listeners are bound before the broker registers, so that a
+// port that is in use does not disturb the cluster.
+func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer acl.Authorizer) error {
+	b := n.opts.Config.Broker()
+	scramPepper, err := loadOrCreatePepper(secretsDir, !n.opts.NoSync)
+	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
+		n.logger.Warn("Cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
+	}
+	host := ""
+	if slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Advertised && l.AdvertisedHost == "" }) {
+		host = HostName(ctx)
+	}
+	n.http.opts = &n.opts
+	n.broker, err = broker.Open(ctx, broker.Options{
+		NodeID:             n.logs.NodeID(),
+		HostName:           host,
+		Config:             n.opts.Config,
+		Logs:               n.logs,
+		Store:              n.store,
+		Authorizer:         authorizer,
+		Clustered:          n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != "",
+		ApacheControllers:  n.apache != nil,
+		Version:            n.opts.Version,
+		Logger:             n.logger,
+		Loggers:            n.opts.Loggers,
+		OnConfig:           n.configure,
+		OnServing:          n.serving.Store,
+		ScramPepper:        scramPepper,
+		ReservedFiles:      httpFiles(b),
+		RemoveKnownSchemas: n.http.removeKnownSchemas,
+		OtherListeners:     n.http.states,
+		Intercept:          n.opts.Intercept,
+		Clock:              n.opts.Clock,
+		Ports:              n.opts.Ports,
+	})
+	if err != nil {
+		return err
+	}
+	if err := n.http.open(ctx, n.broker); err != nil {
+		return err
+	}
+	if err := n.broker.Start(ctx); err != nil {
+		return err
+	}
+	n.http.serve()
+	n.stopBackground = n.startBackground()
+	return nil
+}

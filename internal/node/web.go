@@ -1,0 +1,251 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/web"
+	"github.com/barnabas-broker/barnabas/internal/web/console"
+	"github.com/barnabas-broker/barnabas/internal/web/monitor"
+	"github.com/barnabas-broker/barnabas/internal/web/registry"
+	"github.com/barnabas-broker/barnabas/internal/web/rest"
+)
+
+// closeHTTPTimeout is how long a stopping node waits for HTTP requests to finish.
+const closeHTTPTimeout = 5 * time.Second
+
+// httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
+type httpListeners struct {
+	opts    *Options
+	broker  *broker.Broker // set by open
+	servers []*web.Server
+	// schemas is the store of the schema registry. It exists even without an HTTP listener, because topics that validate
+	// schemas need it. It reads nothing until it is first used.
+	schemas *registry.Store
+	records *rest.Handler     // the REST API for records; nil without barnabas.http.listeners
+	routes  *registry.Handler // the API of the schema registry; nil until a listener needs it
+}
+
+// httpFiles returns how many file descriptors the HTTP listeners need.
+func httpFiles(c *config.Broker) int {
+	n := len(c.HTTPListeners)
+	for _, l := range []*config.Listener{c.Console, c.Metrics} {
+		if l != nil {
+			n++
+		}
+	}
+	return n * web.MaxFiles
+}
+
+// open binds the HTTP listeners that are configured, for a broker that is open and has not started.
+func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
+	w.broker = b
+	w.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.Parts().Peers, EnsureTopic: b.Parts().EnsureTopic}, b.Logger)
+	if l := w.opts.Config.Broker().Console; l != nil {
+		if err := w.listenConsole(ctx, *l); err != nil {
+			return fmt.Errorf("barnabas.console.listener: %w", err)
+		}
+	}
+	if l := w.opts.Config.Broker().Metrics; l != nil {
+		s, err := w.listen(ctx, *l, forMonitoring(monitor.Monitoring(w.opts.Version, b)), nil)
+		if err != nil {
+			return fmt.Errorf("barnabas.metrics.listener: %w", err)
+		}
+		w.servers = append(w.servers, s)
+	}
+	configured := w.opts.Config.Broker().HTTPListeners
+	if len(configured) == 0 {
+		return nil
+	}
+	schemas := w.registry()
+	w.records = rest.NewHandler(rest.Options{Dial: w.dialForREST, Address: w.hostOf, Registry: schemas.Client, Logger: b.Logger})
+	apis := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if rest.Serves(r.URL.Path) {
+			w.records.ServeHTTP(rw, r)
+			return
+		}
+		schemas.ServeHTTP(rw, r)
+	})
+	for _, l := range configured {
+		s, err := w.listen(ctx, l, apis, nil)
+		if err != nil {
+			return fmt.Errorf("barnabas.http.listeners: %s: %w", l.Name, err)
+		}
+		w.servers = append(w.servers, s)
+	}
+	return nil
+}
+
+// listenConsole opens the listener of the console.
+func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) error {
+	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
+		Connect: w.connectForConsole, Registry: w.registry().Client})
+	provider, err := w.provider(l)
+	if err != nil {
+		return err
+	}
+	s, err := w.listen(ctx, l, pages, pages.Site(provider))
+	if err != nil {
+		return err
+	}
+	w.servers = append(w.servers, s)
+	w.broker.Parts().Stats.EnableHistory()
+	return nil
+}
+
+// provider returns the OpenID Connect provider of the console, or nil if none is set.
+func (w *httpListeners) provider(l config.Listener) (*web.Provider, error) {
+	settings := w.opts.Config.Broker().ConsoleOpenID
+	if settings.Issuer == "" {
+		return nil, nil
+	}
+	_, tokens := w.broker.Parts().Security.HTTPLogins(l)
+	if tokens == nil {
+		return nil, errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
+	}
+	transport, err := tokens.Transport()
+	if err != nil {
+		return nil, err
+	}
+	secret, _ := w.opts.Config.Value("barnabas.console.oidc.client.secret")
+	return web.NewProvider(settings, auth.NewSecret(secret), transport), nil
+}
+
+// connectForConsole implements [console.Options].Connect.
+func (w *httpListeners) connectForConsole(ctx context.Context, who *request.Caller, id int32) (console.Conn, error) {
+	client := represent(who, "barnabas-console")
+	client.MaxResponse = console.MaxResponseBytes
+	return w.broker.ConnectFor(ctx, id, client)
+}
+
+// dialForREST implements [rest.Options].Dial. address is a broker's advertised address, or rest.Self for this broker.
+func (w *httpListeners) dialForREST(ctx context.Context, who *request.Caller, address string) (net.Conn, error) {
+	client := represent(who, "barnabas-rest")
+	if address == rest.Self {
+		return w.broker.DialFor(ctx, w.broker.NodeID, client)
+	}
+	for _, b := range slices.Backward(w.broker.Image().Brokers()) {
+		if e, ok := b.Endpoint(w.broker.ClientListener()); ok && net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) == address {
+			return w.broker.DialFor(ctx, b.ID, client)
+		}
+	}
+	return nil, fmt.Errorf("no broker is known at %s", address)
+}
+
+func represent(who *request.Caller, clientID string) interbroker.Represented {
+	return interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: clientID}
+}
+
+// hostOf returns the host at which clients reach an HTTP listener. That is the host that the listener is bound to or, if
+// it is bound to all interfaces, the host advertised to Kafka clients.
+func (w *httpListeners) hostOf(listener string) string {
+	for _, l := range w.opts.Config.Broker().HTTPListeners {
+		if at, err := netip.ParseAddr(l.Host); l.Name == listener && l.Host != "" && (err != nil || !at.IsUnspecified()) {
+			return l.Host
+		}
+	}
+	if self := w.broker.Image().Broker(w.broker.NodeID); self != nil {
+		if e, ok := self.Endpoint(w.broker.ClientListener()); ok {
+			return e.Host
+		}
+	}
+	return ""
+}
+
+// forMonitoring wraps a handler so that it serves only GET and HEAD requests, from callers that have Describe on the
+// cluster.
+func forMonitoring(pages http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+			w.Header().Set("Allow", "GET, HEAD")
+			web.Refuse(w, http.StatusMethodNotAllowed, "only GET and HEAD")
+			return
+		}
+		if !web.CallerOf(r).May(acl.Describe, acl.Cluster()) {
+			web.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
+			return
+		}
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		pages.ServeHTTP(w, r)
+	})
+}
+
+func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Handler, site *web.Site) (*web.Server, error) {
+	authentication, err := w.broker.Parts().Security.Listen(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	l.Port = cmp.Or(l.Port, w.opts.Ports[l.Name])
+	passwords, tokens := w.broker.Parts().Security.HTTPLogins(l)
+	o := web.Options{Context: w.broker.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
+		Anonymous: w.broker.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
+	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
+		return nil, errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
+	}
+	return web.Listen(ctx, o)
+}
+
+// registry returns the API of the schema registry. It is called only while the listeners are opened.
+func (w *httpListeners) registry() *registry.Handler {
+	if w.routes == nil {
+		w.routes = registry.NewHandler(w.schemas, w.broker.Logger)
+	}
+	return w.routes
+}
+
+func (w *httpListeners) serve() {
+	for _, s := range w.servers {
+		s.Serve()
+	}
+}
+
+func (w *httpListeners) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeHTTPTimeout)
+	defer cancel()
+	for _, s := range w.servers {
+		s.Close(ctx)
+	}
+	if w.records != nil {
+		w.records.Close()
+	}
+	if w.schemas != nil {
+		w.schemas.Close(ctx)
+	}
+}
+
+// removeKnownSchemas implements [broker.Options].RemoveKnownSchemas.
+func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, ids map[int32]bool) error {
+	return w.schemas.RemoveKnown(ctx, subject, ids)
+}
+
+// states implements [broker.Options].OtherListeners.
+func (w *httpListeners) states() (all []broker.OpenListener) {
+	for _, s := range w.servers {
+		all = append(all, broker.OpenListener{Name: s.Name(), Connections: s.Open(), Expiries: s.Security().Expiries()})
+	}
+	return all
+}
+
+// HTTPAddress returns the address of the listener HTTP, HTTPS, CONSOLE or METRICS, "" if it is not open.
+func (n *Node) HTTPAddress(name string) string {
+	for _, s := range n.http.servers {
+		if s.Name() == name {
+			return s.Address()
+		}
+	}
+	return ""
+}
