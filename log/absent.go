@@ -19,7 +19,7 @@ func (r *dirLoad) findAbsent() {
 	for _, x := range r.dir.deletions.waiting {
 		deleted[x.log.partition] = x.name == "" || deleted[x.log.partition]
 	}
-	for tp, offset := range r.readCheckpoint(r.dir.highWatermarks) {
+	for tp, offset := range r.highWatermarks {
 		if offset == 0 || m.logs[tp] != nil || m.broken[tp] != nil || deleted[tp] {
 			continue
 		}
@@ -27,7 +27,8 @@ func (r *dirLoad) findAbsent() {
 			m.absent = make(map[protocol.TopicPartition]*brokenLog)
 		}
 		m.absent[tp] = &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + tp.String(), Err: errAbsent},
-			offsets: map[*CheckpointFile]int64{r.dir.highWatermarks: offset}}
+			offsets: map[*checkpoint]int64{r.dir.highWatermarks: offset}}
+		r.dir.noteDeleted(tp)
 	}
 }
 

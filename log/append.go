@@ -141,8 +141,8 @@ func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	}
 	err := x.Append(t)
 	if err != nil && isShortage(err) {
-		x.owe(t)
-		a.log.oweTxnsLocked(err)
+		x.addPending(t)
+		a.log.notePendingTxnsLocked(err)
 		err = nil
 	}
 	if err == nil {

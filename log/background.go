@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -29,17 +30,10 @@ func (m *Manager) startBackground() {
 	}
 }
 
-// firstCheckpoint is the delay between startup and the first write of the recovery point checkpoint. The delay is short
-// because, until that write, the file may lack the entries that let recovery distinguish harmless offset gaps from lost data
-// (see gaps.go). It is not zero because, after a kill under load, a sync takes seconds and would hold up the syncs of the
-// metadata store.
-const firstCheckpoint = 5 * time.Second
-
 // runBackground runs the periodic tasks, each at its own interval. Only one task runs at a time.
 func (m *Manager) runBackground(ctx context.Context) {
 	tasks := []struct {
 		every time.Duration
-		first time.Duration // delay before the first run; 0 means the usual interval
 		run   func()
 		next  time.Time
 	}{
@@ -47,7 +41,7 @@ func (m *Manager) runBackground(ctx context.Context) {
 		{every: time.Second, run: m.RunSpaceCheck},
 		{every: time.Second, run: m.RunProducerLimit},
 		{every: m.opts.WatermarkInterval, run: m.RunWatermarkCheckpoint},
-		{every: m.opts.CheckpointInterval, first: min(m.opts.CheckpointInterval, firstCheckpoint), run: m.RunCheckpoint},
+		{every: m.opts.CheckpointInterval, run: m.RunCheckpoint},
 		{every: m.opts.StartCheckpointInterval, run: m.RunStartCheckpoint},
 		{every: m.opts.FlushCheckInterval, run: m.RunFlush},
 		{every: m.opts.RetentionInterval, run: m.RunRetention},
@@ -55,7 +49,7 @@ func (m *Manager) runBackground(ctx context.Context) {
 		{every: time.Minute, run: m.RunIdleClose},
 	}
 	for i := range tasks {
-		tasks[i].next = time.Now().Add(cmp.Or(tasks[i].first, tasks[i].every))
+		tasks[i].next = time.Now().Add(tasks[i].every)
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -121,11 +115,11 @@ func (m *Manager) wakeBackground() {
 	}
 }
 
-// RunRetention applies the retention settings to all logs.
+// RunRetention applies the retention settings to all current logs. A future log gets its start offset when it is swapped in.
 func (m *Manager) RunRetention() {
-	for _, l := range m.everyLog() {
+	for _, l := range m.snapshot() {
 		// The cleaner applies retention to compacted logs, so that segments are not deleted while they are being compacted.
-		if cfg := l.config.Load(); l.isEmpty() || cfg.Compact && !l.IsFuture() {
+		if l.isEmpty() || l.config.Load().Compact {
 			continue
 		}
 		if _, err := l.DeleteOldSegments(); err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -146,17 +140,17 @@ func (m *Manager) RunRolledFlush() {
 func (m *Manager) RunFlush() {
 	now := m.nowMs()
 	for _, l := range m.everyLog() {
-		if l.recoveryPoint.Load() < l.logEndOffset.Load() && now-l.lastFlushMs.Load() >= durationMs(l.config.Load().FlushInterval) {
+		if !l.isFlushed() && now-l.lastFlushMs.Load() >= durationMs(l.config.Load().FlushInterval) {
 			l.Flush()
 		}
 	}
 }
 
+func (l *Log) isFlushed() bool { return l.recoveryPoint.Load() >= l.logEndOffset.Load() }
+
 // RunUrgent does the work that should not wait for the next checkpoint. It finishes interrupted operations and retries
-// syncs that failed for lack of disk space or descriptors. It also writes the recovery point checkpoint if a log that has
-// no entry in that checkpoint yet has rolled a segment (see gaps.go).
+// syncs that failed for lack of disk space or descriptors.
 func (m *Manager) RunUrgent() {
-	listed := true
 	for _, d := range m.dirs {
 		d.finishLogs()
 		d.flusher.retry()
@@ -166,13 +160,6 @@ func (m *Manager) RunUrgent() {
 				d.warn("write the cleaner's checkpoint", err)
 			}
 		}
-		if d.rolledUnlisted.Swap(false) {
-			d.recoveryPointsChanged.Store(true)
-			listed = false
-		}
-	}
-	if !listed {
-		m.RunCheckpoint()
 	}
 }
 
@@ -194,7 +181,7 @@ func (m *Manager) RunProgress() (changed int) {
 		switch {
 		case err != nil:
 		case d.progress.grown():
-			err = d.progress.rewrite(m.unsyncedIn(d))
+			err = d.progress.rewrite(slices.DeleteFunc(d.logs(), (*Log).isFlushed))
 		default:
 			var skipped []*Log
 			skipped, err = d.progress.note(dirty)
@@ -222,18 +209,12 @@ func (l *Log) writeOlderEpochs() error {
 	if c == nil || l.failure.Load() != nil || c.unwritten() <= progressEpochs/2 {
 		return nil
 	}
-	return c.write(l.fs(), l.Dir(), false)
+	return c.Flush(l.fs(), l.Dir())
 }
 
-// unsyncedIn iterates over the logs in d that have records above their recovery point.
-func (m *Manager) unsyncedIn(d *dataDir) func(yield func(*Log) bool) {
-	return func(yield func(*Log) bool) {
-		for _, l := range m.snapshot() {
-			if l.location.Load().dir == d && l.recoveryPoint.Load() < l.logEndOffset.Load() && !yield(l) {
-				return
-			}
-		}
-	}
+// logs returns the current logs in the directory.
+func (d *dataDir) logs() []*Log {
+	return slices.DeleteFunc(d.manager.snapshot(), func(l *Log) bool { return l.location.Load().dir != d })
 }
 
 // After snapshotEvery appended bytes the producers' state is written to a file even if no segment is rolled. That
@@ -246,9 +227,8 @@ func (l *Log) snapshotDue() bool {
 	return l.snapshotBytes >= snapshotEvery && l.producers != nil && !l.producers.IsEmpty()
 }
 
-// takeSnapshot writes a producer snapshot at the log end offset. The snapshot before it is kept too. A snapshot has only
-// the last batch of each producer, so recovery can detect more duplicates if it loads the older snapshot and replays the
-// log from there.
+// takeSnapshot writes a producer snapshot at the log end offset. Like the appends that it describes, the snapshot is
+// synced by the next flush. The snapshot before it is kept, in case a power cut damages the new one.
 func (l *Log) takeSnapshot() {
 	l.mu.Lock()
 	if l.producers == nil || l.Err() != nil {
@@ -256,9 +236,9 @@ func (l *Log) takeSnapshot() {
 		return
 	}
 	l.snapshotBytes = 0
-	err := l.settleTxnsLocked()
+	err := l.flushPendingTxnsLocked()
 	if err == nil {
-		err = l.producers.TakeSnapshot(false)
+		err = l.producers.TakeSnapshot()
 	}
 	if err == nil {
 		err = dropSnapshots(l.producers, *l.segments.Load())
@@ -271,14 +251,14 @@ func (l *Log) takeSnapshot() {
 
 // takeSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
 // lacking, it skips the snapshot and returns no error.
-func (l *Log) takeSnapshotLocked(p *ProducerStateManager, sync bool) error {
-	if err := l.settleTxnsLocked(); err != nil {
+func (l *Log) takeSnapshotLocked(p *ProducerStateManager) error {
+	if err := l.flushPendingTxnsLocked(); err != nil {
 		if isShortage(err) {
 			return nil
 		}
 		return err
 	}
-	err := p.TakeSnapshot(sync)
+	err := p.TakeSnapshot()
 	if err != nil && isShortage(err) {
 		return p.RemoveSnapshot(p.EndOffset())
 	}
@@ -303,23 +283,11 @@ func dropSnapshots(p *ProducerStateManager, segments segmentList) error {
 	return nil
 }
 
-// RunDeletions removes the files whose file.delete.delay.ms has passed. Before that it syncs the new names of the
-// directories of deleted logs. Otherwise a power cut could bring an old name back, and the next start would load a log
-// that belongs to no topic.
+// RunDeletions removes the files whose file.delete.delay.ms has passed. The removals are not synced: if a power cut brings
+// such a file back, its name tells the next start to remove it.
 func (m *Manager) RunDeletions() {
-	now := m.opts.Now()
-	for _, d := range m.dirs {
-		if d.err() != nil {
-			continue
-		}
-		if d.renamed.Swap(false) {
-			if err := m.opts.FS.SyncDir(d.path); err != nil {
-				d.renamed.Store(true)
-				d.fail("sync the directory after renaming deleted logs", err)
-				continue
-			}
-		}
-		if err := d.deletions.run(now); err != nil {
+	for _, d := range m.live() {
+		if err := d.deletions.run(m.opts.Now()); err != nil {
 			d.fail("delete files", err)
 		}
 	}

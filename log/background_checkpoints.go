@@ -1,86 +1,118 @@
 package log
 
 import (
-	"cmp"
+	"path/filepath"
+	"sync"
 	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+// checkpoint is a file with one offset for each log of a data directory, future logs included.
+//
+// Invariant: an offset in the file is never above the log's own. Appends raise recovery points and high watermarks, and
+// the file follows later. An operation that lowers an offset, or raises a log start offset, writes the file before it
+// returns.
+type checkpoint struct {
+	*CheckpointFile
+	dir      *dataDir
+	offsetOf func(*Log) (offset int64, needed bool)
+
+	changed atomic.Bool // the file is out of date
+	writing sync.Mutex  // held from collecting the offsets to the end of the write, so older ones never replace newer ones
+}
+
+func newCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)) *checkpoint {
+	return &checkpoint{CheckpointFile: NewCheckpointFile(d.manager.opts.FS, filepath.Join(d.path, name)), dir: d, offsetOf: offsetOf}
+}
 
 // RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
 func (m *Manager) RunCheckpoint() {
-	m.checkpoint(func(d *dataDir) *atomic.Bool { return &d.recoveryPointsChanged },
-		func(d *dataDir) *CheckpointFile { return d.recoveryPoints },
-		recoveryPointOf)
+	for _, d := range m.live() {
+		d.recoveryPoints.flushOrFail()
+	}
 }
 
-// RunStartCheckpoint writes the log start offset checkpoints. They have entries only for logs whose start offset is
-// above the base offset of their first segment.
+// RunStartCheckpoint writes the log start offset checkpoints that are out of date: their last write has failed, or
+// retention has made entries unnecessary.
 func (m *Manager) RunStartCheckpoint() {
-	m.checkpoint(func(d *dataDir) *atomic.Bool { return &d.logStartsChanged },
-		func(d *dataDir) *CheckpointFile { return d.logStarts },
-		logStartOf)
+	for _, d := range m.live() {
+		d.logStarts.flushOrFail()
+	}
 }
 
 // RunWatermarkCheckpoint writes the high watermark checkpoint of each directory in which a high watermark has changed.
 func (m *Manager) RunWatermarkCheckpoint() {
-	m.checkpoint(func(d *dataDir) *atomic.Bool { return &d.watermarksChanged },
-		func(d *dataDir) *CheckpointFile { return d.highWatermarks },
-		highWatermarkOf)
-}
-
-func (m *Manager) checkpoint(changed func(*dataDir) *atomic.Bool, file func(*dataDir) *CheckpointFile, offset func(*Log) (int64, bool)) {
-	for _, d := range m.dirs {
-		if d.err() != nil || !changed(d).Swap(false) {
-			continue
-		}
-		if err := m.writeCheckpoint(d, file(d), offset); err != nil {
-			changed(d).Store(true)
-			d.fail("write a checkpoint", err)
-		}
+	for _, d := range m.live() {
+		d.highWatermarks.flushOrFail()
 	}
 }
 
-// writeCheckpoint writes a checkpoint of all current logs in a directory.
-func (m *Manager) writeCheckpoint(d *dataDir, file *CheckpointFile, offset func(*Log) (int64, bool)) error {
-	d.checkpointMu.Lock()
-	defer d.checkpointMu.Unlock()
-	var entries []PartitionOffset
-	if file == d.recoveryPoints {
-		entries = m.gapEntries(d)
+// write makes the present offsets durable.
+func (c *checkpoint) write() error {
+	c.changed.Store(true)
+	return c.flush()
+}
+
+// flush writes the file if it is out of date. Calls that wait for a write in progress share the next one.
+func (c *checkpoint) flush() error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if !c.changed.Swap(false) {
+		return nil
 	}
-	for _, l := range m.snapshot() {
-		if l.location.Load().dir != d {
-			continue
-		}
-		if o, ok := offset(l); ok {
-			entries = append(entries, PartitionOffset{Partition: l.partition, Offset: o})
-			if file == d.recoveryPoints {
-				l.listed.Store(true)
-			}
-		}
-	}
-	entries = append(entries, m.brokenOffsets(d, file)...)
-	if file == d.recoveryPoints {
-		entries = withChecksum(entries)
-	}
-	err := file.Write(entries)
-	if file == d.recoveryPoints && err == nil {
-		d.claimed.Store(true)
+	err := c.Write(c.entries())
+	if err != nil {
+		c.changed.Store(true)
 	}
 	return err
 }
 
-// brokenOffsets returns the entries that the checkpoint file held at startup for logs that could not be loaded. The
-// entries are preserved because a later startup that can load those logs will need them.
-func (m *Manager) brokenOffsets(d *dataDir, file *CheckpointFile) (entries []PartitionOffset) {
+// flushOrFail is flush with the error handling of [dataDir.fail].
+func (c *checkpoint) flushOrFail() error {
+	if err := c.flush(); err != nil {
+		return c.dir.fail("write a checkpoint", err)
+	}
+	return nil
+}
+
+// entries returns what the file must hold. A log that could not be loaded keeps the entries that it had at the start,
+// because a later start may be able to load it. An absent log keeps its entry until the start is complete: only then can the
+// broker ask for the log, see [Manager.CheckAbsent].
+func (c *checkpoint) entries() (entries []PartitionOffset) {
+	d, m := c.dir, c.dir.manager
+	add := func(tp protocol.TopicPartition, offset, gapsBelow int64) {
+		entries = append(entries, PartitionOffset{tp, offset})
+		if c == d.recoveryPoints && gapsBelow > offset {
+			tp.Topic = gapsPrefix + tp.Topic
+			entries = append(entries, PartitionOffset{tp, gapsBelow})
+		}
+	}
+	isHere := func(l *Log) bool { return l != nil && l.location.Load().dir == d }
 	m.mu.RLock()
-	defer m.mu.RUnlock()
+	for _, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
+		for tp, l := range logs {
+			if !isHere(l) || l != m.logs[tp] && isHere(m.logs[tp]) {
+				continue
+			}
+			if offset, needed := c.offsetOf(l); needed {
+				add(tp, offset, l.gapsBelow.Load())
+			}
+		}
+	}
 	for tp, failure := range m.broken {
-		if failure.Dir != d.path || m.logs[tp] != nil {
-			continue
+		if offset, ok := failure.offsets[c]; (ok || c == d.recoveryPoints && failure.gapsBelow > 0) && failure.Dir == d.path && m.logs[tp] == nil {
+			add(tp, offset, failure.gapsBelow)
 		}
-		if offset, ok := failure.offsets[file]; ok {
-			entries = append(entries, PartitionOffset{Partition: tp, Offset: offset})
+	}
+	for tp, failure := range m.absent {
+		if offset, ok := failure.offsets[c]; ok && !d.claimed.Load() && m.broken[tp] == nil {
+			add(tp, offset, 0)
 		}
+	}
+	m.mu.RUnlock()
+	if c == d.recoveryPoints {
+		return withChecksum(entries)
 	}
 	return entries
 }
@@ -95,15 +127,26 @@ func logStartOf(l *Log) (int64, bool) {
 	return start, start > (*l.segments.Load())[0].baseOffset
 }
 
-func (m *Manager) checkpointRecoveryPoints(d *dataDir) error {
-	return m.writeCheckpoint(d, d.recoveryPoints, recoveryPointOf)
+// writeCheckpoints writes all checkpoints of the directory.
+func (d *dataDir) writeCheckpoints() error {
+	for _, c := range []*checkpoint{d.recoveryPoints, d.logStarts, d.highWatermarks} {
+		if err := c.write(); err != nil {
+			return d.fail("write a checkpoint", err)
+		}
+	}
+	return nil
 }
 
-// checkpointAll writes all checkpoints of a directory.
-func (m *Manager) checkpointAll(d *dataDir) error {
-	return cmp.Or(
-		m.checkpointRecoveryPoints(d),
-		m.writeCheckpoint(d, d.logStarts, logStartOf),
-		m.writeCheckpoint(d, d.highWatermarks, highWatermarkOf),
-	)
+// claim replaces the checkpoints that the start has found. They may have entries of deleted logs, or offsets above the end
+// of a log, which would be wrong for new batches. The start calls claim, but it must also succeed on a full disk. So appends
+// and creations call claim too, and fail until it has succeeded once.
+func (d *dataDir) claim() error {
+	if d.claimed.Load() {
+		return nil
+	}
+	err := d.writeCheckpoints()
+	if err == nil {
+		d.claimed.Store(true)
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
@@ -141,6 +142,55 @@ func (s *batchScanner) scan() (bool, error) {
 	}
 	s.header, s.batch, s.next = h, full, h.end()
 	return true, nil
+}
+
+// errStopScan is returned by the callback of [Log.scanSegment] to end the scan without an error.
+var errStopScan = errors.New("the scan is done")
+
+// scanSegment calls see for each batch of a segment that ends at or after offset.
+func (l *Log) scanSegment(s *segment, offset int64, see func(*batchScanner) error) error {
+	if s.size.Load() == 0 {
+		return nil
+	}
+	o, err := l.acquire(s, false)
+	if err != nil {
+		return err
+	}
+	defer o.file.release()
+	scan := l.manager.longScanners.Get().(*batchScanner)
+	defer l.manager.longScanners.Put(scan)
+	scan.reset(o.file.f, o.path, 0, s.size.Load())
+	if offset > s.baseOffset {
+		err = o.walkFrom(scan, offset, scan.end)
+	}
+	for more := true; more && err == nil; {
+		if more, err = scan.find(offset); more {
+			err = see(scan)
+		}
+	}
+	if err == errStopScan {
+		return nil
+	}
+	return err
+}
+
+// scanRange calls see for each batch that overlaps the offset range [from, to), with the segment that holds it.
+func (l *Log) scanRange(segments segmentList, from, to int64, see func(*segment, *batchScanner) error) error {
+	for _, s := range segments[max(0, segments.floor(from)):] {
+		if max(s.baseOffset, from) >= to {
+			break
+		}
+		err := l.scanSegment(s, from, func(scan *batchScanner) error {
+			if scan.header.baseOffset >= to {
+				return errStopScan
+			}
+			return see(s, scan)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // peek returns enough bytes at pos for a header, or fewer at the end of the file.

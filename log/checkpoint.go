@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -64,13 +65,16 @@ func (c *CheckpointFile) Read() (map[protocol.TopicPartition]int64, error) {
 	return offsets, nil
 }
 
-// Write replaces the file's contents; a crash leaves the old ones or the new ones. It
-// sorts the entries.
+// Write durably replaces the file's contents; a crash leaves the old ones or the new ones. It sorts the entries. It needs
+// no disk space if the file has these entries already.
 func (c *CheckpointFile) Write(entries []PartitionOffset) error {
 	sortEntries(entries)
 	b := AppendOffsetCheckpoint(nil, entries)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if old, _ := readCheckpointFile(c.fs, c.path); bytes.Equal(old, b) {
+		return c.fs.SyncDir(filepath.Dir(c.path)) // an earlier write may have failed after its rename
+	}
 	if err := writeFileAtomically(c.fs, c.path, b); err != nil {
 		return fmt.Errorf("write checkpoint: %w", err)
 	}

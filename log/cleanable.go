@@ -233,7 +233,14 @@ func (c *cleanedSegment) Discard() error {
 	return cmp.Or(c.remove(cleanedSuffix), err)
 }
 
-// ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them.
+// ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them. The names of the files
+// tell a start how far it got (see [logLoad.finishSwaps]):
+//
+//	some .cleaned file   the new segment may be incomplete; it is removed, and the old segments stay
+//	only .swap files     the new segment is complete and synced; it replaces the old segments that are left
+//
+// One sync of the directory at the end suffices, because the renames reach the disk in their order. The batches that supersede
+// the removed records were synced before the pass, see [Log.SyncForCompaction].
 func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) error {
 	c := cleaned.(*cleanedSegment)
 	l.mu.Lock()

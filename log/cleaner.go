@@ -65,6 +65,10 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 // into segments of full size. It drops records for which the map has a newer offset, old tombstones, records of
 // aborted transactions, and the markers of transactions that have no records left.
 //
+// Invariant: the checkpoint is never above the offset up to which the log has been compacted. Otherwise a tombstone could
+// expire before it has removed the older values of its key. So a pass writes the checkpoint last, and a truncation, a move and
+// a deletion pause the cleaner and correct the checkpoint.
+//
 // Any goroutine may call its methods. Memory is bounded by DedupeBufferSize and IOBufferSize, except for batches
 // larger than the latter, and is released after each compaction.
 type Cleaner struct {

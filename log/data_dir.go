@@ -37,9 +37,9 @@ type dataDir struct {
 	// home is the location shared by all logs in this directory whose directory name has no suffix.
 	home *location
 
-	recoveryPoints *CheckpointFile
-	logStarts      *CheckpointFile
-	highWatermarks *CheckpointFile
+	recoveryPoints *checkpoint
+	logStarts      *checkpoint
+	highWatermarks *checkpoint
 	progress       *progressFile
 	journal        *journal
 	flusher        *flusher
@@ -48,38 +48,26 @@ type dataDir struct {
 	unfinished     unfinishedLogs
 	warnedMs       atomic.Int64 // when the warn method last logged an error
 
-	failure               atomic.Pointer[StorageError] // why the directory is offline, or nil
-	recoveryPointsChanged atomic.Bool
-	claimed               atomic.Bool // this program last wrote the recovery point checkpoint, see gaps.go
-	rolledUnlisted        atomic.Bool // a log missing from that checkpoint has rolled, see gaps.go
-	watermarksChanged     atomic.Bool
-	logStartsChanged      atomic.Bool
-	renamed               atomic.Bool // a log directory was renamed, and the rename is not synced yet
-	logCount              atomic.Int64
+	hasLinks bool // some log's directory is a symbolic link; set during the start
 
-	// recoveryPointsAhead means that the recovery point checkpoint must be rewritten at the end of startup: it has an offset
-	// above the end of its log, or lacks a gap that recovery found (see gaps.go).
-	recoveryPointsAhead bool
+	failure  atomic.Pointer[StorageError] // why the directory is offline, or nil
+	claimed  atomic.Bool                  // see [dataDir.claim]
+	logCount atomic.Int64
 
-	checkpointMu sync.Mutex // held while a checkpoint is written, so an older one never overwrites a newer one
-
-	// Partitions deleted from this directory that may still have entries in its checkpoints.
-	deletedMu  sync.Mutex
-	deleted    map[protocol.TopicPartition]bool
-	deletedAny bool // partitions were deleted, but it is unknown which, as after a kill
+	// Partitions deleted from this directory that may still have entries in its checkpoints. Guarded by Manager.changing.
+	deleted map[protocol.TopicPartition]bool
 
 	dirtyMu sync.Mutex
 	dirty   []*Log // logs that have changed since their progress was last recorded, see progressFile
 }
 
 func newDataDir(m *Manager, path string) *dataDir {
-	d := &dataDir{path: path, manager: m}
+	d := &dataDir{path: path, manager: m, deleted: make(map[protocol.TopicPartition]bool)}
 	d.home = &location{dir: d}
-	fsys := m.opts.FS
-	d.recoveryPoints = NewCheckpointFile(fsys, filepath.Join(path, RecoveryPointCheckpointName))
-	d.logStarts = NewCheckpointFile(fsys, filepath.Join(path, LogStartCheckpointName))
-	d.highWatermarks = NewCheckpointFile(fsys, filepath.Join(path, HighWatermarkCheckpointName))
-	d.progress = newProgressFile(fsys, path)
+	d.recoveryPoints = newCheckpoint(d, RecoveryPointCheckpointName, recoveryPointOf)
+	d.logStarts = newCheckpoint(d, LogStartCheckpointName, logStartOf)
+	d.highWatermarks = newCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
+	d.progress = newProgressFile(m.opts.FS, path)
 	d.journal = newJournal(d)
 	d.flusher = newFlusher(d)
 	return d
@@ -147,11 +135,6 @@ func (d *dataDir) markDirty(l *Log) {
 
 // noteDeleted remembers that the checkpoints may still have entries for a deleted log.
 func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
-	d.deletedMu.Lock()
-	defer d.deletedMu.Unlock()
-	if d.deleted == nil {
-		d.deleted = make(map[protocol.TopicPartition]bool)
-	}
 	d.deleted[tp] = true
 	d.noteWatermark() // otherwise the next start would find the stale entry and consider the partition absent
 }
@@ -159,22 +142,14 @@ func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
 // forgetDeleted rewrites the checkpoints before a partition is created, if they may have entries for a deleted
 // partition of the same name. Those entries would be wrong for the new one.
 func (d *dataDir) forgetDeleted(tp protocol.TopicPartition) error {
-	d.deletedMu.Lock()
-	stale := d.deletedAny || d.deleted[tp]
-	if stale {
-		d.deleted, d.deletedAny = nil, false
+	if err := d.claim(); err != nil || !d.deleted[tp] {
+		return err
 	}
-	d.deletedMu.Unlock()
-	if !stale {
-		return nil
+	err := d.writeCheckpoints()
+	if err == nil {
+		clear(d.deleted)
 	}
-	if err := d.manager.checkpointAll(d); err != nil {
-		d.deletedMu.Lock()
-		d.deletedAny = true
-		d.deletedMu.Unlock()
-		return d.fail("write a checkpoint", err)
-	}
-	return nil
+	return err
 }
 
 // takeDirty returns the logs that markDirty has queued, and empties the queue.
@@ -214,6 +189,10 @@ func (d *dataDir) open() error {
 		return d.fail("lock", err)
 	}
 	d.lock = lock
+	d.progress.bootID = d.manager.opts.BootID
+	if mounted, ok := fsys.(interface{ MountID(string) string }); ok {
+		d.progress.mountID = mounted.MountID(d.path)
+	}
 	return nil
 }
 
@@ -226,8 +205,8 @@ func (e *InUseError) Error() string {
 
 // noteWatermark marks the high watermark checkpoint as out of date.
 func (d *dataDir) noteWatermark() {
-	if !d.watermarksChanged.Load() {
-		d.watermarksChanged.Store(true)
+	if !d.highWatermarks.changed.Load() {
+		d.highWatermarks.changed.Store(true)
 	}
 }
 

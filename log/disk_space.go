@@ -45,13 +45,13 @@ func (d *dataDir) refuse(origin AppendOrigin) error {
 	r := d.space.refusal.Load()
 	switch {
 	case r == nil, r.Err == nil && origin == OriginCoordinator:
-		return nil
+		return d.claim()
 	case r.Err == nil:
 		return r
 	}
 	now := d.manager.nowMs()
 	if at := d.space.tryAtMs.Load(); now >= at && d.space.tryAtMs.CompareAndSwap(at, now+fullRetryMs) {
-		return nil // let this append through to test whether there is space again
+		return d.claim() // let this append through to test whether there is space again
 	}
 	return r
 }

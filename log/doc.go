@@ -10,6 +10,21 @@
 // One goroutine at a time appends to a log; any number read, without a lock. A read does not copy bytes. It returns a
 // [Region]: a range of a file that stays readable until it is released, whatever happens to the segment.
 //
+// # Durability
+//
+// Only an append may be lazy. It returns when the batches are in the page cache; [Log.WaitDurable] waits for the disk. What
+// follows from appends is as lazy: index entries, a roll, producer snapshots, leader epochs, and the rise of the recovery
+// point and the high watermark. Recovery rebuilds all of these from the batches.
+//
+// Every other operation returns when all that it has changed or relies on is on the disk: a start, a creation, a flush, a
+// truncation, a new log start offset, retention, compaction, a move, a deletion and a shutdown. No operation therefore has to
+// ask what an earlier one has left unsynced. Two kinds of files are never synced: progress notes, which only describe the page
+// cache, and the removal of files whose names already mark them as deleted.
+//
+// The package assumes that changes of names within one directory reach the disk in their order.
+//
+// # Resources
+//
 // An idle log uses a few hundred bytes of memory: no descriptor, goroutine, timer or buffer is kept for it. Files are
 // opened when needed and closed again when too many are open.
 //

@@ -24,13 +24,7 @@ func (m *Manager) resolveDuplicates() {
 		m.opts.Logger.Warn("A partition has two logs in the data directories, one of them is taken out of service",
 			"partition", kept.partition, "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
 			"other", other.Dir(), "otherLogEndOffset", other.LogEndOffset(), "otherLeaderEpoch", other.LatestEpoch(), "renamedTo", suffix)
-		if start := other.LogStartOffset(); suffix == deleteSuffix && !kept.IsFuture() && start > kept.LogStartOffset() {
-			kept.setHighWatermark(max(kept.HighWatermark(), start))
-			if raised, _ := kept.RaiseLogStartOffset(start); raised { // it fails only if the log is out of service
-				m.checkpointStartOf(kept)
-			}
-		}
-		if err := m.retire(other, suffix); err != nil {
+		if err := m.retire(suffix, other); err != nil {
 			m.opts.Logger.Error("Cannot rename the second log of a partition", "partition", other.partition, "dir", other.Dir(), "err", err)
 		}
 	}

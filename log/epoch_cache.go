@@ -22,13 +22,13 @@ type EpochEntry struct {
 // strictly increasing. A follower uses it to find where its log diverges from the leader's (KIP-101).
 //
 // Reading takes no lock. The methods that change the cache are called with the log's lock held. [LeaderEpochCache.Flush]
-// writes the file and must be called without that lock. The file only needs to be current up to the recovery point,
+// writes the file and does not need that lock. The file only needs to be current up to the recovery point,
 // because recovery reads later epochs from the batch headers.
 type LeaderEpochCache struct {
 	entries atomic.Pointer[[]EpochEntry] // never changed in place; nil if there are none
 	flushMu sync.Mutex                   // held while the file is written
 	flushed *[]EpochEntry                // what the file holds; guarded by flushMu
-	pending bool                         // the file may not have been synced yet; guarded by flushMu
+	blank   bool                         // the file had no bytes when it was opened
 	retired bool                         // no more writes: the file's name may belong to another log now
 }
 
@@ -47,7 +47,7 @@ func OpenLeaderEpochCache(fsys FS, dir string) (*LeaderEpochCache, error) {
 	for _, e := range read {
 		c.assign(e)
 	}
-	c.flushed, c.pending = c.entries.Load(), len(b) > 0 // a killed process may have left the file unsynced
+	c.flushed, c.blank = c.entries.Load(), len(b) == 0
 	return c, nil
 }
 
@@ -83,12 +83,12 @@ func appendEpochs(dst []byte, entries []EpochEntry) []byte {
 func (c *LeaderEpochCache) Flush(fsys FS, dir string) error { return c.write(fsys, dir, true) }
 
 // write implements Flush. If sync is false, it does not sync the file. A power cut can then leave an empty file, until the
-// caller syncs the whole file system or calls Flush.
+// caller syncs the whole file system.
 func (c *LeaderEpochCache) write(fsys FS, dir string, sync bool) error {
 	c.flushMu.Lock()
 	defer c.flushMu.Unlock()
 	entries := c.entries.Load()
-	if entries == c.flushed && !(sync && c.pending) || c.retired {
+	if entries == c.flushed || c.retired {
 		return nil
 	}
 	path, b := filepath.Join(dir, LeaderEpochCheckpointName), appendEpochs(nil, c.Entries())
@@ -101,13 +101,9 @@ func (c *LeaderEpochCache) write(fsys FS, dir string, sync bool) error {
 	if err != nil {
 		return fmt.Errorf("write leader epochs: %w", err)
 	}
-	c.flushed, c.pending = entries, !sync
+	c.flushed = entries
 	return nil
 }
-
-// isFileEmpty reports whether the file was completely empty, without even a header, when it was opened, and has not been
-// written since.
-func (c *LeaderEpochCache) isFileEmpty() bool { return c.flushed == nil && !c.pending }
 
 // retire prevents all further writes of the file, and waits for a write that is under way.
 func (c *LeaderEpochCache) retire() {
@@ -200,7 +196,9 @@ func (c *LeaderEpochCache) replace(entries []EpochEntry, endOffset int64) {
 			all = append(all, e)
 		}
 	}
-	c.set(all)
+	if !slices.Equal(all, c.Entries()) {
+		c.set(all)
+	}
 }
 
 // unwritten returns the number of newest entries that the file lacks.

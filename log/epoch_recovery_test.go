@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -86,28 +85,7 @@ func epochsOf(l *Log) (s string) {
 	return s
 }
 
-// The file of leader epochs must be synced before the recovery point rises. It may have been written without a sync
-// before, also by an earlier process.
-func TestLeaderEpochsAreOnTheDiskAfterAFlush(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 20 {
-		fsys := newFaultyFS()
-		if err := errors.Join(fsys.MkdirAll("/d", 0o755), fsys.SyncDir("/")); err != nil {
-			t.Fatal(err)
-		}
-		c := &LeaderEpochCache{}
-		c.assign(EpochEntry{Epoch: 3, StartOffset: 10})
-		if err := errors.Join(c.write(fsys, "/d", false), c.Flush(fsys, "/d")); err != nil {
-			t.Fatal(err)
-		}
-		found, err := OpenLeaderEpochCache(fsys.cutPower(random), "/d")
-		if err != nil || found.LatestEpoch() != 3 {
-			t.Fatalf("after a power cut the file has %v, %v", found, err)
-		}
-	}
-}
-
-// Between two flushes the file of leader epochs is replaced without a sync. A power cut can leave the new file empty.
+// Before a sync of the whole file system, the file of leader epochs is replaced. A power cut can leave the new file empty.
 // Epochs below the recovery point are in no batch that the start reads, unless the file is missing.
 func TestEmptyFileOfLeaderEpochsIsMadeAnew(t *testing.T) {
 	fsys := newFaultyFS()
@@ -133,11 +111,7 @@ func TestEmptyFileOfLeaderEpochsIsMadeAnew(t *testing.T) {
 	m.RunProgress()
 	before := epochsOf(l)
 	kill(m)
-	file := fsys.names["/d/t-0/"+LeaderEpochCheckpointName]
-	if len(file.durable) > 0 {
-		t.Fatal("the file was not replaced, or was synced")
-	}
-	file.data = nil
+	fsys.damage(t, "/d/t-0/"+LeaderEpochCheckpointName, func([]byte) []byte { return nil })
 	if after := epochsOf(open("boot-2").Get(testPartition)); after != before {
 		t.Errorf("before %s\nafter  %s", before, after)
 	}

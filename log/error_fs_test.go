@@ -415,7 +415,7 @@ func TestFailedWriteOfFollowerLeavesNoEpochs(t *testing.T) {
 func TestFollowerBeginsInsideBatchAfterFullDisk(t *testing.T) {
 	fsys, clock := &errorFS{}, newTestClock()
 	l := testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS, o.Now = fsys, clock.Now }), nil)
-	if err := errors.Join(l.BecomeFollower(0), l.TruncateFullyAndStartAt(1, 0)); err != nil {
+	if err := errors.Join(l.BecomeFollower(0), l.TruncateFullyAndStartAt(1, 0), l.manager.dirs[0].writeCheckpoints()); err != nil {
 		t.Fatal(err)
 	}
 	batch := testBatch(t, 2, 10, 1) // offsets 0 and 1; the leader has deleted the first

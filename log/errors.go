@@ -123,9 +123,9 @@ func (e *unfinishedError) Error() string { return "operation abandoned partway: 
 // Unwrap returns the last try's error.
 func (e *unfinishedError) Unwrap() error { return e.err }
 
-// insist retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or
+// retryOnShortage retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or
 // disk space. After about two seconds it gives up and returns an unfinishedError.
-func insist(do func() error) error {
+func retryOnShortage(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()
 		if err == nil || !isShortage(err) {

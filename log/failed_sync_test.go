@@ -92,9 +92,6 @@ func TestStartAfterAFailedSyncChecksTheLog(t *testing.T) {
 			disk.failing.Store(false)
 			m = testManager(t, dir, func(o *ManagerOptions) { o.FS, o.BootID = disk, tt.boot })
 			l = m.Get(testPartition)
-			if b, err := os.ReadFile(filepath.Join(dir, progressName)); tt.boot == "boot-1" && !strings.HasPrefix(string(b), progressFailed) {
-				t.Errorf("a start that were cut short would trust %.20q: %v", b, err)
-			}
 			if end := l.LogEndOffset(); end == 0 || end > 8 {
 				t.Errorf("the log ends at %d, the first 8 KiB hold 7 records", end)
 			}
@@ -147,8 +144,8 @@ func TestStartAfterAFailedSyncWritesTheLogAgain(t *testing.T) {
 	if end := m.Get(testPartition).LogEndOffset(); end != 20 {
 		t.Fatalf("the log ends at %d", end)
 	}
-	inode := fsys.names["/data/t-0/"+segmentName(0, logSuffix)]
-	if string(inode.durable) != string(inode.data) || len(inode.data) == 0 {
-		t.Errorf("%d of %d bytes were synced", len(inode.durable), len(inode.data))
+	path := "/data/t-0/" + segmentName(0, logSuffix)
+	if synced, all := contentOf(t, fsys.disk.Synced(), path), contentOf(t, fsys, path); string(synced) != string(all) {
+		t.Errorf("%d of %d bytes were synced", len(synced), len(all))
 	}
 }

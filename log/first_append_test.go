@@ -45,7 +45,9 @@ func TestFirstAppendLooksForIndexesOnlyInAnOldDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		mustAppend(t, testLog(t, m, nil), testBatch(t, 1, 50, 1))
+		l := testLog(t, m, nil)
+		fsys.calls.Store(0)
+		mustAppend(t, l, testBatch(t, 1, 50, 1))
 		if n := fsys.calls.Load(); n != want {
 			t.Errorf("directory exists=%v: %d calls for index files, want %d", dirExists, n, want)
 		}

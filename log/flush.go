@@ -2,10 +2,29 @@ package log
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 )
+
+// flush makes everything below an offset durable: the batches, and the indexes, producer snapshots and leader epochs that
+// describe them. It has three steps:
+//
+//  1. [Log.beginFlushLocked] writes what is only in memory.
+//  2. [Log.syncFiles] waits for the disk. Appends can continue during this step.
+//  3. [Log.endFlushLocked] raises the log's offsets.
+//
+// Only writes need disk space. On a full disk a flush therefore still syncs all files and raises the durable offset. It
+// leaves the recovery point, so that the next start rebuilds what is missing.
+type flush struct {
+	offset      int64
+	truncations uint32 // value of Log.truncations in step 1
+	segments    segmentList
+	snapshots   []int64
+	unwritten   error // why an index or the leader epochs could not be written
+}
 
 // Flush makes everything appended so far durable, with the indexes, producer snapshots
 // and leader epochs that belong to it, and raises the recovery point.
@@ -16,75 +35,205 @@ func (l *Log) Flush() error {
 	return nil
 }
 
-// flushTo is like Flush, but only for the records below offset. It holds mu only to read the state and to record the
-// result.
+// flushTo is like Flush, but only for the records below offset.
 func (l *Log) flushTo(offset int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
+	l.mu.Lock()
 	if err := l.Err(); err != nil {
+		l.mu.Unlock()
 		return err
 	}
-	truncations := l.truncations.Load()
-	from := l.recoveryPoint.Load()
-	offset = min(offset, l.logEndOffset.Load()) // the log may have been truncated since the request
-	if offset <= from {
-		return nil
-	}
-	segments := *l.segments.Load()
-	newFiles := false
-	for i, s := range segments[max(0, segments.floor(from)):] {
-		if i > 0 && s.baseOffset >= offset {
-			break
-		}
-		newFiles = newFiles || s.baseOffset >= from
-		if err := l.syncSegment(s, true); err != nil {
-			if isNotExist(err) && l.gone(s) {
-				continue // deleted while this flush was running
-			}
-			return err
-		}
-		if err := syncIfExists(l.fs(), s.path(l.Dir(), ProducerSnapshotSuffix)); err != nil {
-			return err
-		}
-	}
-	if c := l.epochs.Load(); c != nil {
-		if err := c.Flush(l.fs(), l.Dir()); err != nil {
-			return err
-		}
-	}
-	if newFiles || l.namesChanged() {
-		if err := l.syncNames(); err != nil {
-			return err
-		}
+	f := l.beginFlushLocked(l.recoveryPoint.Load(), offset)
+	l.mu.Unlock()
+	if err := l.syncFiles(&f); err != nil {
+		return err
 	}
 	l.mu.Lock()
-	if l.truncations.Load() == truncations {
-		l.recoveryPoint.Store(max(l.recoveryPoint.Load(), offset))
-		l.syncedOffset.Store(max(l.syncedOffset.Load(), offset))
-		l.raiseDurableLocked(offset)
+	defer l.mu.Unlock()
+	return l.endFlushLocked(&f)
+}
+
+// flushLocked flushes the log from an offset to its end, for an operation that must keep appends out until then.
+func (l *Log) flushLocked(from int64) error {
+	f := l.beginFlushLocked(from, l.logEndOffset.Load())
+	if err := l.syncFiles(&f); err != nil {
+		return err
 	}
-	l.lastFlushMs.Store(l.manager.nowMs())
-	l.mu.Unlock()
-	l.location.Load().dir.recoveryPointsChanged.Store(true)
+	return l.endFlushLocked(&f)
+}
+
+// beginFlushLocked begins a flush of the offsets [from, to). The flush includes the segment that ends at from, because a
+// roll completes its time index after its last batch. It includes a segment that begins at to only if that is empty.
+func (l *Log) beginFlushLocked(from, to int64) flush {
+	f := flush{offset: min(to, l.logEndOffset.Load()), truncations: l.truncations.Load(), unwritten: l.flushPendingTxnsLocked()}
+	all := *l.segments.Load()
+	first := max(0, all.floor(min(from, f.offset)-1))
+	for _, s := range all[first:] {
+		if s.baseOffset >= f.offset && s.size.Load() > 0 {
+			break
+		}
+		f.segments = append(f.segments, s)
+		if o := s.open.Load(); o != nil {
+			f.unwritten = cmp.Or(f.unwritten, o.writeIndexes())
+		}
+	}
+	if l.producers != nil {
+		f.snapshots = slices.DeleteFunc(l.producers.Snapshots(), func(at int64) bool { return max(0, all.floor(at)) < first || at > f.offset })
+	}
+	return f
+}
+
+// syncFiles syncs the files of a flush and their names. The leader epochs come last: after retention they no longer
+// cover the deleted segments, so the deletion must be durable first.
+func (l *Log) syncFiles(f *flush) error {
+	var names []string
+	for _, s := range f.segments {
+		if s.size.Load() == 0 {
+			names = append(names, segmentName(s.baseOffset, logSuffix)) // it may have been cut, or may not exist
+		} else if err := l.syncSegment(s); err != nil {
+			return err
+		}
+		for _, suffix := range []string{indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+			names = append(names, segmentName(s.baseOffset, suffix))
+		}
+	}
+	for _, offset := range f.snapshots {
+		names = append(names, ProducerSnapshotName(offset))
+	}
+	if err := l.syncNamed(names...); err != nil {
+		return err
+	}
+	if err := l.syncNames(); err != nil {
+		return err
+	}
+	f.unwritten = cmp.Or(f.unwritten, l.writeEpochs(true))
 	return nil
 }
 
-// syncNames syncs the log's directory, which makes its file names durable. The first call also makes partition.metadata
-// and the directory's own entry durable.
-func (l *Log) syncNames() error {
-	changes := l.nameChanges.Load()
-	if !l.created.Load() {
-		if err := syncIfExists(l.fs(), filepath.Join(l.Dir(), PartitionMetadataName)); err != nil {
-			return err
-		}
-		if err := l.fs().SyncDir(l.location.Load().dir.path); err != nil {
-			return err
-		}
+// endFlushLocked records that the files of a flush are synced, and returns the error of what could not be written. It
+// records nothing if the log has been truncated since step 1, because the offsets may belong to other batches now.
+func (l *Log) endFlushLocked(f *flush) error {
+	if l.truncations.Load() != f.truncations {
+		return f.unwritten
 	}
-	if err := l.fs().SyncDir(l.Dir()); err != nil {
+	l.raiseSyncedLocked(f.offset)
+	if f.unwritten != nil {
+		return f.unwritten
+	}
+	// The recovery point does not pass the last batch, because the next segment may begin there (see gaps.go).
+	l.recoveryPoint.Store(max(l.recoveryPoint.Load(), min(f.offset, l.logEndOffset.Load()-max(l.missing, 0))))
+	l.lastFlushMs.Store(l.manager.nowMs())
+	l.location.Load().dir.recoveryPoints.changed.Store(true)
+	return nil
+}
+
+// retryIfFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
+// and the operation has succeeded. The flusher writes the rest when there is room.
+func (l *Log) retryIfFull(err error) error {
+	if isFull(err) && l.location.Load().dir.flusher.tryLater(l, err) {
+		return nil
+	}
+	return err
+}
+
+// writeEpochs writes the leader epoch file if it is out of date.
+func (l *Log) writeEpochs(sync bool) error {
+	if c := l.epochs.Load(); c != nil {
+		return c.write(l.fs(), l.Dir(), sync)
+	}
+	return nil
+}
+
+// flushAll flushes logs that take no appends at the moment, because they are being created, loaded or closed. Unlike a
+// flush of a log in service, it also syncs partition.metadata and an unchanged leader epoch file. The caller syncs the data
+// directory. If there are at least sharedFrom logs, one sync of the whole file system replaces the syncs of their files.
+//
+// The error of each log is passed through the function failed. flushAll returns the first error that is left.
+func (d *dataDir) flushAll(ctx context.Context, logs []*Log, sharedFrom int, failed func(*Log, error) error) error {
+	syncAll := d.sharedSync(len(logs), sharedFrom)
+	if syncAll == nil {
+		return d.manager.inParallel(ctx, logs, func(l *Log) error {
+			var err error
+			retryOnShortage(func() error {
+				if err = l.syncNamed(PartitionMetadataName, LeaderEpochCheckpointName); err == nil {
+					err = l.flushTo(l.LogEndOffset())
+				}
+				if isFull(err) {
+					return nil // a start must not wait for space, because only a running broker can free some
+				}
+				return err
+			})
+			return failed(l, err)
+		})
+	}
+	flushes := make(map[*Log]*flush, len(logs))
+	for _, l := range logs {
+		flushes[l] = new(flush)
+	}
+	err := d.manager.inParallel(ctx, logs, func(l *Log) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		f := flushes[l]
+		*f = l.beginFlushLocked(l.recoveryPoint.Load(), l.LogEndOffset())
+		f.unwritten = cmp.Or(f.unwritten, l.writeEpochs(false))
+		return nil
+	})
+	if err = cmp.Or(err, syncAll()); err != nil {
 		return err
 	}
-	l.created.Store(true)
+	for _, l := range logs {
+		l.mu.Lock()
+		unwritten := l.endFlushLocked(flushes[l])
+		l.mu.Unlock()
+		err = cmp.Or(err, failed(l, unwritten))
+	}
+	return err
+}
+
+// A sync of the whole file system also writes the unsynced records of all other logs. That is no extra work at a start or
+// a shutdown, but it is when logs are created, so a creation needs more logs to use it.
+const (
+	sharedSyncFrom         = 32
+	sharedCreationSyncFrom = 256
+)
+
+// sharedSync returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
+// if there are fewer logs, if the system has no such call, or if some log may be in another file system.
+func (d *dataDir) sharedSync(count, from int) func() error {
+	fsys, ok := d.manager.opts.FS.(interface{ SyncAll(string) error })
+	if !ok || d.hasLinks || count < cmp.Or(d.manager.opts.sharedSyncFrom, from) {
+		return nil
+	}
+	return func() error {
+		return retryOnShortage(func() error {
+			err := fsys.SyncAll(d.path)
+			if err != nil && !isTemporary(err) { // without a descriptor the sync has not begun
+				return &syncError{err}
+			}
+			return err
+		})
+	}
+}
+
+// syncNamed syncs those of the named files in the log's directory that exist.
+func (l *Log) syncNamed(names ...string) error {
+	for _, name := range names {
+		if err := syncIfExists(l.fs(), filepath.Join(l.Dir(), name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// syncNames syncs the log's directory, which makes its file names durable.
+func (l *Log) syncNames() error {
+	changes := l.nameChanges.Load()
+	if err := l.fs().SyncDir(l.Dir()); isFull(err) {
+		return &syncError{err} // retryIfFull must not take it for a failed write
+	} else if err != nil {
+		return err
+	}
 	l.syncedNameChanges.Store(changes) // a concurrent call may store a lower number, which only costs another sync
 	return nil
 }
@@ -102,38 +251,20 @@ func (l *Log) gone(s *segment) bool {
 	return i < 0 || segments[i] != s
 }
 
-// syncSegment syncs a segment's .log file and, if the argument indexes is true, its index files too.
-func (l *Log) syncSegment(s *segment, indexes bool) error {
+// syncSegment syncs a segment's batches. A segment that has been deleted or replaced needs no sync.
+func (l *Log) syncSegment(s *segment) error {
 	if s.size.Load() == 0 {
 		return nil
 	}
 	o, err := l.acquire(s, false)
+	if isNotExist(err) && l.gone(s) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	defer o.file.release()
-	if err := s.sync(o.file.f); err != nil || !indexes {
-		return err
-	}
-	l.mu.Lock()
-	if o := s.open.Load(); o != nil {
-		err = o.writeIndexes()
-	}
-	err = cmp.Or(err, l.settleTxnsLocked())
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	dir := l.Dir()
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-		if err := syncIfExists(l.fs(), s.path(dir, suffix)); err != nil {
-			return err
-		}
-	}
-	if t := s.txnIndex.Load(); t != nil {
-		return t.Flush()
-	}
-	return nil
+	return s.sync(o.file.f)
 }
 
 const (
@@ -200,7 +331,7 @@ type durableWaiter struct {
 
 // WaitDurable calls done when everything below offset has been synced to the disk, or when that has failed. One sync can
 // serve the waiting calls of several logs in a data directory. done is called by the directory's [flusher] goroutine, or at
-// once if there is nothing to wait for, and must not block. If another log replaces this one, the call waits for that log
+// once if there is nothing to wait for, and must not block. If another log has replaced this one, the call waits for that log
 // instead. If the records are truncated, done gets [ErrTruncated].
 func (l *Log) WaitDurable(offset int64, done func(error)) {
 	l.mu.Lock()
@@ -230,9 +361,11 @@ func (l *Log) WaitDurable(offset int64, done func(error)) {
 	}
 }
 
-// raiseDurableLocked records that everything below offset is synced. The flusher then answers the waiters.
-func (l *Log) raiseDurableLocked(offset int64) {
-	if offset > l.durableOffset.Load() && l.successor == nil {
+// raiseSyncedLocked records that the batches below offset are synced in the log's own files. The flusher then answers
+// the waiters.
+func (l *Log) raiseSyncedLocked(offset int64) {
+	l.syncedOffset.Store(max(l.syncedOffset.Load(), offset))
+	if offset > l.durableOffset.Load() {
 		l.durableOffset.Store(offset)
 		l.durableIn = nil
 	}
@@ -243,7 +376,7 @@ func (l *Log) raiseDurableLocked(offset int64) {
 func (l *Log) takeDurableWaiters(failed bool) (taken []durableWaiter, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiters == nil || l.successor != nil {
+	if l.waiters == nil {
 		return nil, false
 	}
 	durable := l.durableOffset.Load()
@@ -269,23 +402,12 @@ func (l *Log) takeWaitersLocked(which func(durableWaiter) bool) (taken []durable
 	return taken
 }
 
-// succeedBy prepares the log to be replaced by next. From now on appends and truncations are refused, the durable offset
-// does not rise, and this log does not call its WaitDurable callbacks: Manager.retire moves them to the new log.
-func (l *Log) succeedBy(next *Log) {
+// setSuccessor names the log that is about to replace this one, or nil if the replacement has failed. A log with a
+// successor refuses appends and truncations.
+func (l *Log) setSuccessor(next *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.successor = next
-}
-
-// stayOn undoes succeedBy, so that the log remains the current one.
-func (l *Log) stayOn() {
-	l.mu.Lock()
-	l.successor = nil
-	waiting := l.waiters != nil && len(l.waiters.waiting) > 0
-	l.mu.Unlock()
-	if waiting {
-		l.location.Load().dir.flusher.sync(l)
-	}
 }
 
 // syncBatches makes the batches appended so far durable in the log's own files, but does not sync their indexes. That is
@@ -303,10 +425,7 @@ func (l *Log) syncBatches() error {
 	newFiles := false
 	for _, s := range segments[max(0, segments.floor(from)):] {
 		newFiles = newFiles || s.baseOffset >= from
-		if err := l.syncSegment(s, false); err != nil {
-			if isNotExist(err) && l.gone(s) {
-				continue
-			}
+		if err := l.syncSegment(s); err != nil {
 			return err
 		}
 	}
@@ -316,10 +435,9 @@ func (l *Log) syncBatches() error {
 		}
 	}
 	l.mu.Lock()
-	if l.truncations.Load() == truncations {
-		l.syncedOffset.Store(max(l.syncedOffset.Load(), end))
-		l.raiseDurableLocked(end)
-		if end == l.durableOffset.Load() && end > l.cutAt {
+	if l.truncations.Load() == truncations && end > l.syncedOffset.Load() {
+		l.raiseSyncedLocked(end)
+		if end == l.durableOffset.Load() {
 			l.durableIn, l.durablePos = segments.active(), size
 		}
 	}

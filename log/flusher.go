@@ -14,6 +14,7 @@ type flusher struct {
 
 	mu     sync.Mutex
 	flush  map[*Log]int64 // logs to flush, and up to which offset
+	order  []*Log         // the keys of flush, oldest request first
 	syncs  []*Log         // logs to sync for pending WaitDurable calls
 	soon   map[*Log]bool  // logs to sync although no WaitDurable call is pending
 	later  []*Log         // logs whose flush failed for a temporary reason and is repeated later
@@ -34,6 +35,9 @@ func newFlusher(d *dataDir) *flusher {
 // flushTo requests a background flush of l up to offset.
 func (f *flusher) flushTo(l *Log, offset int64) {
 	f.mu.Lock()
+	if _, queued := f.flush[l]; !queued {
+		f.order = append(f.order, l)
+	}
 	f.flush[l] = max(f.flush[l], offset)
 	f.mu.Unlock()
 	f.signal()
@@ -108,9 +112,9 @@ func (f *flusher) step() {
 		f.syncs = nil
 		var l *Log
 		var offset int64
-		for l, offset = range f.flush {
+		if len(f.order) > 0 {
+			l, offset, f.order = f.order[0], f.flush[f.order[0]], f.order[1:]
 			delete(f.flush, l)
-			break
 		}
 		f.mu.Unlock()
 		if len(syncs) == 0 && l == nil {
@@ -156,6 +160,11 @@ func (f *flusher) finish(l *Log, err error) {
 		}
 		err = failure
 	}
+	f.answer(l, err)
+}
+
+// answer passes err to all waiters of the log or, if err is nil, answers those whose batches are durable.
+func (f *flusher) answer(l *Log, err error) {
 	waiters, again := l.takeDurableWaiters(err != nil)
 	for _, w := range waiters {
 		w.done(err)

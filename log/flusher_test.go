@@ -52,10 +52,16 @@ func TestWhoWaitsForWhatIsCutOffIsToldSo(t *testing.T) {
 		{"in part", func(l *Log) error { _, err := truncateTo(l, 2); return err }, 2},
 		{"wholly", func(l *Log) error { return truncateFullyAndStartAt(l, 10) }, 0},
 	} {
-		dir := t.TempDir()
-		held := heldFS{dir: dir, held: make(chan struct{}, 10), letGo: make(chan struct{}), pass: &atomic.Bool{}}
-		m := testManager(t, dir, func(o *ManagerOptions) { o.FS, o.NoBackground = held, false })
-		l := testLog(t, m, nil)
+		var holds atomic.Bool
+		held, letGo := make(chan struct{}), make(chan struct{})
+		fsys := &hookFS{faultyFS: newFaultyFS(), beforeSyncDir: func() {
+			if holds.Swap(false) {
+				close(held)
+				<-letGo
+			}
+		}}
+		l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.NoBackground = fsys, false }), nil)
+		holds.Store(true)
 		waits := func(offset int64) chan error {
 			answer := make(chan error, 1)
 			l.WaitDurable(offset, func(err error) { answer <- err })
@@ -65,14 +71,13 @@ func TestWhoWaitsForWhatIsCutOffIsToldSo(t *testing.T) {
 		for range 3 {
 			answers = append(answers, waits(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1))
 		}
-		<-held.held // all are under way
-		held.pass.Store(true)
+		<-held // the first sync is under way
 		if err := tt.cut(l); err != nil {
 			t.Fatal(tt.name, err)
 		}
 		answers = append(answers, waits(12))
 		mustAppend(t, l, testBatch(t, 1, 100, 1))
-		close(held.letGo)
+		close(letGo)
 		for i, answer := range answers {
 			if err := <-answer; errors.Is(err, protocol.ErrNotLeaderOrFollower) != (i >= tt.kept) {
 				t.Errorf("%s: waiter %d got %v", tt.name, i, err)

@@ -33,8 +33,8 @@ type FS interface {
 	Lock(name string) (io.Closer, error)
 }
 
-// File is an open file of an [FS].
-type File interface {
+// File is an open file of an [FS]. It is an alias, so that a file system can return it without importing this package.
+type File = interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
@@ -93,6 +93,9 @@ func (OS) SetModTime(name string, modified time.Time) error {
 
 // SyncDir implements [FS].
 func (OS) SyncDir(name string) error { return platform.SyncDir(name) }
+
+// MountID identifies the present mount of the file system that holds name, see [platform.MountID].
+func (OS) MountID(name string) string { return platform.MountID(name) }
 
 // syncFile waits until a file's content is on the disk. It wraps an error in a syncError, so that callers can tell a
 // failed sync from other errors.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -20,9 +19,8 @@ import (
 // removed from the current one, while the cleaner's checkpoint says that they are gone: their tombstones would expire, and
 // deleted keys would come back.
 func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, error) {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	current := m.Get(tp)
 	if current == nil {
 		return nil, ErrUnknownLog
@@ -46,22 +44,19 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	future := m.newLog(tp, &location{dir: d, name: fmt.Sprintf("%v.%x%s", tp, id[:], futureSuffix), future: true})
 	future.SetConfig(current.Config())
 	future.comparedAt.Store(current.Truncations())
-	if err := d.forgetDeleted(tp); err != nil {
-		return nil, err
-	}
 	if err := m.createDir(future, current.TopicID()); err != nil {
 		return nil, err
 	}
 	if start := current.LogStartOffset(); start > 0 {
 		if err := future.TruncateFullyAndStartAt(start, noLeaderEpoch); err != nil {
+			future.undoCreation() // otherwise the next start would resume a move that has been refused
 			return nil, err
 		}
 	}
+	if err := d.commitCreation([]*Log{future}); err != nil {
+		return nil, err
+	}
 	m.pauseCleaning(tp) // until deleteFuture or SwapFuture
-	d.logCount.Add(1)
-	m.mu.Lock()
-	m.futures[tp] = future
-	m.mu.Unlock()
 	return future, nil
 }
 
@@ -71,18 +66,7 @@ func (l *Log) continues(current *Log, d *dataDir) bool {
 }
 
 // Futures iterates over the logs that are to replace current ones, in no particular order.
-func (m *Manager) Futures() iter.Seq[*Log] {
-	return func(yield func(*Log) bool) {
-		m.mu.RLock()
-		futures := slices.Collect(maps.Values(m.futures))
-		m.mu.RUnlock()
-		for _, l := range futures {
-			if !yield(l) {
-				return
-			}
-		}
-	}
-}
+func (m *Manager) Futures() iter.Seq[*Log] { return slices.Values(m.list(m.futures)) }
 
 // divergesAt returns the offset at which the future log l diverges from the current log, judging by their leader epochs. The
 // logs can diverge if the current log was truncated after its records had been copied. If they do not diverge, divergesAt
@@ -103,9 +87,11 @@ func (l *Log) divergesAt(current *Log) int64 {
 // each step of filling the future log.
 func (l *Log) TruncateDiverging(current *Log) error {
 	truncations := current.Truncations()
-	if truncations != l.comparedAt.Load() && l.LatestEpoch() < 0 && l.LogEndOffset() > l.LogStartOffset() {
-		// Without leader epochs it is unknown where the logs diverge, so the copy begins again.
-		if err := l.TruncateFullyAndStartAt(current.LogStartOffset(), l.LeaderEpoch()); err != nil {
+	// Without leader epochs it is unknown where the logs diverge. A truncation can also lower the start of the current log,
+	// and the future log cannot grow at its front. In both cases the copy begins again.
+	unknown := truncations != l.comparedAt.Load() && l.LatestEpoch() < 0 && l.LogEndOffset() > l.LogStartOffset()
+	if start := current.LogStartOffset(); unknown || start < l.LogStartOffset() {
+		if err := l.TruncateFullyAndStartAt(start, l.LeaderEpoch()); err != nil {
 			return err
 		}
 	}
@@ -132,12 +118,6 @@ func (l *Log) forgetReplicated(highWatermark int64) {
 	}
 }
 
-// IsLessDurableThan reports whether a future log has unsynced records that the current log may have acknowledged as
-// durable. All records found at startup count as such, because it is unknown how far the previous process had synced.
-func (l *Log) IsLessDurableThan(current *Log) bool {
-	return l.DurableOffset() < min(max(current.DurableOffset(), current.loadedEnd), l.LogEndOffset())
-}
-
 // Truncations returns a counter that changes with each truncation. It waits for a truncation in progress. If the counter
 // is the same before [Log.TruncateDiverging] and after a read of this log, the batches that were read can safely be
 // appended to the future log.
@@ -150,12 +130,18 @@ func (l *Log) Truncations() uint32 {
 // SwapFuture makes the future log the current one and deletes the old one. The caller must have let the future log catch
 // up, and must prevent appends until SwapFuture returns. The callback taken receives the new log after it has become
 // current and before the old one is closed, so that readers always find one of the two open. If SwapFuture returns both a
-// log and an error, the swap succeeded but the old log could not be removed. After a swap the caller must allow appends
-// again and then call [Manager.CheckpointSwapped].
+// log and an error, the swap succeeded but the old log could not be removed. The caller should flush the future
+// log before it stops appends, so that little is left to sync here.
+//
+// The order is such that a crash always leaves a complete log under the partition's name:
+//
+//  1. The future log gets the offsets and the leader epoch of the current one. It is flushed, whatever the durable offset of
+//     the current log is: the system has written most of that log long ago. Its checkpoints are written.
+//  2. The future log is durably renamed. A start now finds two equal logs and keeps one, see duplicateLogs.
+//  3. The old log is durably renamed for deletion, before an append or a truncation can make the two logs differ.
 func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log, error) {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	current, future := m.Get(tp), m.Future(tp)
 	if current == nil || future == nil {
 		return nil, ErrUnknownLog
@@ -164,39 +150,18 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 		return nil, fmt.Errorf("swap the logs of %v: the future log has topic id %v, the current log has %v", tp, future.TopicID(), current.TopicID())
 	}
 	from, to := current.location.Load().dir, future.location.Load().dir
-	current.succeedBy(future)
+	current.setSuccessor(future)
 	swapped := false
 	defer func() {
 		if !swapped {
-			current.stayOn()
+			current.setSuccessor(nil)
 		}
 	}()
-	// From here on, the current log is neither appended to nor truncated.
-	if current.LogEndOffset() != future.LogEndOffset() {
-		return nil, fmt.Errorf("swap the logs of %v: the future log ends at %d, the current log at %d", tp, future.LogEndOffset(), current.LogEndOffset())
-	}
-	if offset := future.divergesAt(current); offset < future.LogEndOffset() {
-		return nil, fmt.Errorf("swap the logs of %v: the future log has different records from offset %d on", tp, offset)
-	}
-	// Records that were acknowledged as durable must be durable after the swap too.
-	if future.IsLessDurableThan(current) {
-		if err := future.syncBatches(); err != nil {
-			return nil, future.fail("sync", err)
-		}
-	}
-	if err := future.takeLeaderEpoch(current); err != nil {
+	if err := future.prepareSwap(current); err != nil {
 		return nil, err
 	}
-	// If the process is killed between the two renames, the next start finds both logs and keeps one, see
-	// duplicateLogs. With the renames in the other order it could find none.
 	if err := future.takeOwnName(); err != nil {
 		return nil, err
-	}
-	if start := current.LogStartOffset(); start > future.LogStartOffset() {
-		future.highWatermark.Store(max(future.HighWatermark(), start))
-		if _, err := future.RaiseLogStartOffset(start); err != nil {
-			return nil, err
-		}
 	}
 	future.setHighWatermark(current.HighWatermark())
 	future.SetConfig(current.Config()) // it may have been changed since the move began
@@ -213,34 +178,36 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 			m.opts.Logger.Warn("Cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
 		}
 	}
-	m.checkpointStartOf(future)
-	return future, m.retire(current, deleteSuffix)
+	// All batches of the old log are durable in the new one.
+	current.mu.Lock()
+	current.raiseSyncedLocked(current.LogEndOffset())
+	current.mu.Unlock()
+	from.flusher.answer(current, nil)
+	return future, m.retire(deleteSuffix, current)
 }
 
-// checkpointStartOf writes the log start offset checkpoint for a log that replaces another. It does nothing if the start
-// offset is the base offset of the first segment. It must be called before the replaced log is deleted: if the broker
-// crashes before the checkpoint is written, startup takes the offset from the replaced log (see resolveDuplicates).
-func (m *Manager) checkpointStartOf(l *Log) {
-	if _, needed := logStartOf(l); !needed {
-		return
+// prepareSwap checks that the future log l has the same batches as the current log, which no longer changes. Then it does
+// step 1 of [Manager.SwapFuture].
+func (l *Log) prepareSwap(current *Log) error {
+	start, end := current.LogStartOffset(), current.LogEndOffset()
+	if l.LogStartOffset() > start || l.LogEndOffset() != end {
+		return fmt.Errorf("swap the logs of %v: the future log has the offsets %d to %d, the current log %d to %d",
+			l.partition, l.LogStartOffset(), l.LogEndOffset(), start, end)
 	}
-	d := l.location.Load().dir
-	if err := m.writeCheckpoint(d, d.logStarts, logStartOf); err != nil {
-		d.logStartsChanged.Store(true)
-		d.warn("write a checkpoint", err)
+	if offset := l.divergesAt(current); offset < end {
+		return fmt.Errorf("swap the logs of %v: the future log has different records from offset %d on", l.partition, offset)
 	}
-}
-
-// CheckpointSwapped writes the checkpoints of the data directory into which a log has been swapped. Until it is called, only
-// the checkpoints of the old directory have the log's offsets.
-func (m *Manager) CheckpointSwapped(l *Log) {
-	to := l.location.Load().dir
-	if to.err() != nil {
-		return
+	if err := l.takeLeaderEpoch(current); err != nil {
+		return err
 	}
-	if err := m.checkpointAll(to); err != nil {
-		to.fail("write a checkpoint", err)
+	l.setHighWatermark(current.HighWatermark())
+	if _, err := l.RaiseLogStartOffset(start); err != nil {
+		return err
 	}
+	if err := l.Flush(); err != nil {
+		return err
+	}
+	return l.location.Load().dir.writeCheckpoints()
 }
 
 // takeOwnName renames a future log's directory to the plain topic-partition name.

@@ -122,7 +122,6 @@ type heldFS struct {
 	dir   string
 	held  chan struct{} // a value for each sync that waits
 	letGo chan struct{} // closed to let all go on
-	pass  *atomic.Bool  // set to hold no more syncs; may be nil
 }
 
 type heldFile struct {
@@ -139,9 +138,6 @@ func (h heldFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) 
 }
 
 func (f heldFile) Sync() error {
-	if f.fs.pass != nil && f.fs.pass.Load() {
-		return f.File.Sync()
-	}
 	f.fs.held <- struct{}{}
 	<-f.fs.letGo
 	return f.File.Sync()

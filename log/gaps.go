@@ -22,8 +22,10 @@ import (
 // Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
 // synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
 // (checksumEntry). In that case recovery cannot tell whether a gap is a loss, and accepts it, except for an empty segment
-// that compaction cannot have left (see isLost). The same holds for a log that is not in the checkpoint, because the log may
-// have been moved here by hand. Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
+// that compaction cannot have left (see isLost). The same holds for a log that is not in the checkpoint. Such a log has been
+// moved here by hand, because a creation and a start add their logs to the checkpoint before the first append.
+//
+// Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
 // all other entries: if one of them were damaged, gaps that are not losses would seem to lie above the recovery point.
 
 // Names of this program's own checkpoint entries. They contain a colon, so they cannot clash with a topic name.
@@ -51,15 +53,6 @@ func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	return !ours && len(recoveryPoints) > 0
 }
 
-// claim marks the data directory as last used by this program, which it does by writing the recovery point checkpoint. It
-// does nothing if this program was already the last to write that file.
-func (d *dataDir) claim() error {
-	if d.claimed.Load() {
-		return nil
-	}
-	return d.manager.checkpointRecoveryPoints(d)
-}
-
 // takeGaps removes this program's own entries from a parsed recovery point checkpoint and returns the gapsBelow offsets
 // among them. It returns nil if the checksum is missing or wrong, which means that nothing is known about gaps.
 func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[protocol.TopicPartition]int64) {
@@ -80,32 +73,6 @@ func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[p
 	return gapsBelow
 }
 
-// gapEntries returns the checkpoint entries for the logs of a directory that may have gaps above their recovery points. It
-// must be called before the recovery points are read. Otherwise a flush in between could cause a log's entry to be omitted
-// while the checkpoint still gets the old recovery point, which is below gapsBelow.
-func (m *Manager) gapEntries(d *dataDir) (entries []PartitionOffset) {
-	gaps := make(map[protocol.TopicPartition]int64)
-	m.mu.RLock()
-	for tp, failure := range m.broken {
-		if failure.Dir == d.path && m.logs[tp] == nil && failure.gapsBelow > 0 {
-			gaps[tp] = failure.gapsBelow
-		}
-	}
-	for _, logs := range []map[protocol.TopicPartition]*Log{m.futures, m.logs} {
-		for tp, l := range logs {
-			if gapsBelow := l.gapsBelow.Load(); l.location.Load().dir == d && gapsBelow > l.recoveryPoint.Load() {
-				gaps[tp] = gapsBelow
-			}
-		}
-	}
-	m.mu.RUnlock()
-	for tp, gapsBelow := range gaps {
-		tp.Topic = gapsPrefix + tp.Topic
-		entries = append(entries, PartitionOffset{tp, gapsBelow})
-	}
-	return entries
-}
-
 // SyncForCompaction makes everything below offset durable and writes the new recovery point to the checkpoint. After that,
 // compaction may leave gaps below offset without recovery mistaking them for lost data.
 // It also removes the files that a failed pass has left.
@@ -120,7 +87,7 @@ func (l *Log) SyncForCompaction(offset int64) error {
 		return err
 	}
 	d := l.location.Load().dir
-	if err := l.manager.checkpointRecoveryPoints(d); err != nil {
+	if err := d.recoveryPoints.write(); err != nil {
 		return d.fail("write a checkpoint", err)
 	}
 	return nil
@@ -136,5 +103,5 @@ func (l *Log) nextBaseLocked(firstOffset, lastOffset int64) (int64, error) {
 	// The offsets are too far apart for one segment, or the active segment is damaged.
 	base := max(firstOffset, end)
 	l.gapsBelow.Store(base)
-	return base, l.manager.checkpointRecoveryPoints(l.location.Load().dir)
+	return base, l.location.Load().dir.recoveryPoints.write()
 }

@@ -160,6 +160,7 @@ func TestGapsOfEarlierVersionsAreKept(t *testing.T) {
 	want := baseOffsets(t, l)
 	segments := *l.segments.Load()
 	kill(m)
+	os.Remove(filepath.Join(dir, RecoveryPointCheckpointName)) // they did not list a new log
 	for i, s := range segments[1:] {
 		first := want[slices.IndexFunc(want, func(offset int64) bool { return offset >= s.baseOffset })]
 		for _, suffix := range segmentSuffixes {
@@ -175,7 +176,7 @@ func TestGapsOfEarlierVersionsAreKept(t *testing.T) {
 		t.Fatalf("after the power cut the log has batches at\n%v, before at\n%v", got, want)
 	}
 	m.RunCheckpoint()
-	kill(m) // before the segments are synced
+	kill(m)
 	m, l = open("boot-3")
 	if got := baseOffsets(t, l); !slices.Equal(got, want) {
 		t.Fatalf("after another power cut the log has batches at\n%v, before at\n%v", got, want)

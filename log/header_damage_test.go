@@ -49,15 +49,15 @@ func restartDamaged(t *testing.T, stop stopKind, indexInterval int64, write func
 	if stop == powerCutStop {
 		fsys, boot = fsys.cutPower(rand.New(rand.NewPCG(1, 1))), "2"
 	}
-	var batches [][]byte
-	for b := fsys.names["/d/t-0/"+segmentName(0, logSuffix)].data; len(b) > 0; {
-		_, _, size, err := protocol.PeekBatch(b)
-		if err != nil {
-			t.Fatal(err)
+	fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(segment []byte) []byte {
+		var batches [][]byte
+		for b := segment; len(b) > 0; {
+			size := sizeOfBatch(b)
+			batches, b = append(batches, b[:size]), b[size:]
 		}
-		batches, b = append(batches, b[:size]), b[size:]
-	}
-	damage(batches)
+		damage(batches)
+		return segment
+	})
 	if l = open().Get(testPartition); l == nil {
 		t.Fatal("the log is offline")
 	}
@@ -224,10 +224,13 @@ func TestOffsetsOfTheNextSegment(t *testing.T) {
 			mustAppend(t, l, testBatch(t, 3, 100, 1000))
 		}
 		mustClose(t, m)
-		for i, offset := range tt.offsets {
-			binary.BigEndian.PutUint64(fsys.names["/d/t-0/"+segmentName(0, logSuffix)].data[i*size:], offset)
-		}
-		delete(fsys.names, "/d/t-0/"+segmentName(0, indexSuffix)) // so the start reads the segment
+		fsys.damage(t, "/d/t-0/"+segmentName(0, logSuffix), func(segment []byte) []byte {
+			for i, offset := range tt.offsets {
+				binary.BigEndian.PutUint64(segment[i*size:], offset)
+			}
+			return segment
+		})
+		fsys.Remove("/d/t-0/" + segmentName(0, indexSuffix)) // so the start reads the segment
 		if end := testManager(t, "/d", options).Get(testPartition).LogEndOffset(); end != tt.end {
 			t.Errorf("%s: the log ends at %d, want %d", tt.name, end, tt.end)
 		}

@@ -3,11 +3,9 @@ package log
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +13,7 @@ import (
 
 // killEachStart kills a start at each of its changes to a copy of first, and calls check with the log of the next start.
 func killEachStart(t *testing.T, first *faultyFS, check func(label string, l *Log)) {
+	first.disk.SyncAll("/")
 	for change, died := 1, true; died && !t.Failed(); change++ {
 		fsys := first.cutPower(rand.New(rand.NewPCG(1, 1)))
 		options := ManagerOptions{Dirs: []string{"/d"}, NodeID: 1, FS: fsys, BootID: "2", NoBackground: true, RecoveryThreads: 1}
@@ -41,7 +40,12 @@ func closedTxnLog(t *testing.T) (fsys *faultyFS, txns []endedTxn) {
 
 func TestKillAfterIndexesWereDeletedHidesNoAbortedTransaction(t *testing.T) {
 	fsys, txns := closedTxnLog(t)
-	maps.DeleteFunc(fsys.onDisk, func(name string, _ *faultyInode) bool { return strings.HasSuffix(name, "index") })
+	files, _ := fsys.ReadDir("/d/t-0")
+	for _, f := range files {
+		if strings.HasSuffix(f.Name(), "index") {
+			fsys.Remove("/d/t-0/" + f.Name())
+		}
+	}
 	killEachStart(t, fsys, func(label string, l *Log) { wantAborted(t, label, l, txns) })
 }
 
@@ -54,9 +58,9 @@ func TestKillWhileASwapIsUndoneKeepsTheOldSegment(t *testing.T) {
 		if suffix == TxnIndexSuffix {
 			state = cleanedSuffix
 		}
-		fsys.onDisk[path+suffix+state] = fsys.onDisk[path+suffix]
+		writeWholeFile(fsys, path+suffix+state, contentOf(t, fsys, path+suffix), false)
 	}
-	fsys.onDisk[path+timeIndexSuffix+swapSuffix] = &faultyInode{}
+	writeWholeFile(fsys, path+timeIndexSuffix+swapSuffix, nil, false)
 	killEachStart(t, fsys, func(label string, l *Log) {
 		wantAborted(t, label, l, txns)
 		if info, err := l.fs().Stat(path + timeIndexSuffix); err != nil || info.Size() == 0 {
@@ -95,7 +99,7 @@ func TestLogThatLoadsLateAfterAPowerCutHasNoHole(t *testing.T) {
 		if m = open("2"); m.Get(testPartition) != nil {
 			t.Fatal("the log was loaded")
 		}
-		if err := m.dirs[0].progress.rewrite(slices.Values([]*Log{})); err != nil {
+		if err := m.dirs[0].progress.rewrite(nil); err != nil {
 			t.Fatal(err)
 		}
 		kill(m)
@@ -122,7 +126,7 @@ func TestGapsOutlastAKilledTruncationAndAPowerCut(t *testing.T) {
 	}
 	l.setHighWatermark(l.LogEndOffset())
 	_, err := m.Cleaner().CleanOnce(t.Context())
-	if err = errors.Join(err, l.distrust(0)); err != nil {
+	if err = errors.Join(err, l.invalidateAbove(0)); err != nil {
 		t.Fatal(err)
 	}
 	for _, boot := range []string{"1", "2"} {

@@ -39,6 +39,11 @@ import (
 //	28 offset     8   everything below this offset was already durable, in the log's own files or in earlier records
 //	36 batches        the log's batches, starting at that offset
 //
+// A file goes through these states: current (records are added), full, emptying (its logs are synced, then its header is
+// erased and synced), free, and current again under a new generation. A start finds all files full.
+//
+// Invariant: a file is not emptied before the older files whose records it voids. They would be valid again.
+//
 // Invariant: if a log's durableOffset is above its syncedOffset, the journal has all batches in between.
 type journal struct {
 	dir      *dataDir
@@ -50,7 +55,6 @@ type journal struct {
 	current    *journalFile // nil until something is written
 	generation uint64       // generation of the newest file
 	closed     bool
-	oldSynced  bool // the files of an earlier process have been synced
 	buf        []byte
 }
 
@@ -156,12 +160,6 @@ func (j *journal) freeName() string {
 
 // beginLocked makes a file the current one, under a new generation.
 func (j *journal) beginLocked(f *journalFile) error {
-	if err := j.dir.claim(); err != nil {
-		return err
-	}
-	if err := j.syncOldLocked(); err != nil {
-		return err
-	}
 	if err := j.openFile(f); err != nil {
 		return err
 	}
@@ -201,7 +199,8 @@ func (j *journal) openFile(f *journalFile) error {
 	return err
 }
 
-// emptyFull starts emptying all full files, normally in the background. If emptying a file fails, the next call retries it.
+// emptyFull empties all full files, oldest first. It waits for the files of an earlier process, so that a start returns
+// with an empty journal, and leaves the others to the background. If emptying a file fails, the next call retries it.
 func (j *journal) emptyFull() {
 	var full []*journalFile
 	j.mu.Lock()
@@ -213,7 +212,7 @@ func (j *journal) emptyFull() {
 	}
 	j.mu.Unlock()
 	for _, f := range full {
-		if m := j.dir.manager; m.opts.NoBackground {
+		if m := j.dir.manager; m.opts.NoBackground || f.isOld {
 			j.empty(f)
 		} else {
 			m.wg.Go(func() { j.empty(f) })
@@ -231,12 +230,7 @@ func (j *journal) empty(f *journalFile) {
 	}
 	named := maps.Clone(f.logs)
 	j.mu.Unlock()
-	var logs []*Log
-	for _, l := range j.dir.manager.snapshot() {
-		if l.location.Load().dir == j.dir && named[journalKeyOf(l)] {
-			logs = append(logs, l)
-		}
-	}
+	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
 	var err error
 	if f.isOld {
 		err = j.dir.unloaded(named)
@@ -300,9 +294,6 @@ func (d *dataDir) unloaded(named map[journalKey]bool) error {
 func (j *journal) forget(l *Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := j.syncOldLocked(); err != nil {
-		return err
-	}
 	key := journalKeyOf(l)
 	if !j.hasLocked(key) {
 		return nil
@@ -322,22 +313,6 @@ func (j *journal) forget(l *Log) error {
 		return err
 	}
 	j.noteVoid(key, f)
-	return nil
-}
-
-// syncOldLocked syncs the files that an earlier process left. It does so only once. That process may have been killed after
-// it voided records but before it synced the change. A power cut would then bring back records that this process does not
-// know about. Likewise, a file whose header was erased but not synced could come back with a higher generation than the
-// files of this process.
-func (j *journal) syncOldLocked() error {
-	for _, f := range j.files {
-		if f.isOld && !j.oldSynced {
-			if err := syncIfExists(j.fs(), filepath.Join(j.dir.path, f.name)); err != nil {
-				return err
-			}
-		}
-	}
-	j.oldSynced = true
 	return nil
 }
 
@@ -365,7 +340,7 @@ func (j *journal) hasLocked(key journalKey) bool {
 
 // sortFiles puts the oldest file first.
 func (j *journal) sortFiles() {
-	slices.SortFunc(j.files, func(a, b *journalFile) int { return compareInt64(int64(a.generation), int64(b.generation)) })
+	slices.SortFunc(j.files, func(a, b *journalFile) int { return cmp.Compare(a.generation, b.generation) })
 }
 
 // close closes the files, and removes them after a clean shutdown.

@@ -16,6 +16,10 @@ func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 	contents := map[*journalFile][]byte{}
 	for _, name := range names {
 		b, err := readFile(j.fs(), filepath.Join(j.dir.path, name), 4*journalFileSize)
+		if err == nil {
+			// A killed process may have voided records or erased a header without a sync, and a power cut would undo that.
+			err = syncIfExists(j.fs(), filepath.Join(j.dir.path, name))
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -182,7 +182,8 @@ func TestOldTruncationDoesNotVoidNewRecords(t *testing.T) {
 	}
 	newest := "/d/" + m.dirs[0].journal.current.name
 	kill(m)
-	clear(fsys.names[newest].data[:journalHeaderSize])
+	file, _ := fsys.OpenFile(newest, os.O_RDWR, 0)
+	file.WriteAt(make([]byte, journalHeaderSize), 0)
 	fsys.beforeOpen = func(name string, flag int) error {
 		if name == newest && flag&os.O_CREATE != 0 {
 			return syscall.EMFILE // so the file is not emptied yet

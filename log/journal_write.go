@@ -22,7 +22,7 @@ func (l *Log) journalTail() (t journalTail, ok bool) {
 	s := l.segments.Load().active()
 	t = journalTail{l, l.truncations.Load(), s, l.durableOffset.Load(), l.logEndOffset.Load(), l.durablePos, s.size.Load()}
 	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.namesChanged() &&
-		l.successor == nil && l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
+		l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
 	return t, ok
 }
 
@@ -62,11 +62,11 @@ func (j *journal) write(logs []*Log) (done, left []*Log) {
 }
 
 // raiseJournaled raises the log's durable offset after the batches in t have been written to the journal. It returns false,
-// and changes nothing, if the log may have been truncated or replaced since t was taken.
+// and changes nothing, if the log may have been truncated or retired since t was taken.
 func (l *Log) raiseJournaled(t *journalTail) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncations.Load() != t.truncations || l.truncating.Load() || l.successor != nil || l.durableIn != t.segment {
+	if l.truncations.Load() != t.truncations || l.truncating.Load() || l.durableIn != t.segment {
 		return false
 	}
 	if t.end > l.durableOffset.Load() {

@@ -1,8 +1,10 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +16,17 @@ import (
 )
 
 // logLoad holds the state needed while one log is loaded from its directory at startup.
+//
+// The batches are the truth, and all other files are derived from them. How much of a log is trusted without a check
+// depends on how the last process ended:
+//
+//	clean shutdown          everything
+//	kill                    everything up to the log's progress note: the page cache is intact
+//	reboot (lostMemory)     everything below the recovery point; the journal adds lost batches above it
+//	failed sync (failed)    the same, and what lies above is written again
+//
+// A load syncs only where the order of two changes matters. [Manager.load] flushes all logs before the first append. Until
+// then the checkpoints, notes and journal stay as they were, so after another crash the next start repeats the same repair.
 type logLoad struct {
 	log           *Log
 	dir           string
@@ -37,6 +50,7 @@ type logLoad struct {
 	hasEpochs bool
 	noEpochs  bool // the epoch file is unusable: rebuild it from the batches
 	recovered bool // segments were checked or changed
+	tidied    bool // other files were removed
 
 	overlapped bool // the last segment checked had offsets that belong to the next segment
 
@@ -171,6 +185,7 @@ func (r *logLoad) undoSwaps(swaps, cleaned []string, minCleaned int64) (kept []s
 
 // removeLeftover removes a file that is no longer needed. An error that concerns only this file is logged and ignored.
 func (r *logLoad) removeLeftover(name string) error {
+	r.tidied = true
 	path := filepath.Join(r.dir, name)
 	err := removeIfExists(r.log.fs(), path)
 	if err != nil && isOfOneFile(err) {
@@ -273,18 +288,8 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			s.txnIndex.Store(OpenTransactionIndex(l.fs(), s.path(r.dir, TxnIndexSuffix)))
 		}
 	}
-	slices.SortFunc(r.segments, func(a, b *segment) int { return compareInt64(a.baseOffset, b.baseOffset) })
+	slices.SortFunc(r.segments, func(a, b *segment) int { return cmp.Compare(a.baseOffset, b.baseOffset) })
 	return nil
-}
-
-func compareInt64(a, b int64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 func (r *logLoad) readEpochs() error {
@@ -301,7 +306,7 @@ func (r *logLoad) readEpochs() error {
 		r.log.manager.opts.Logger.Warn("leader-epoch-checkpoint cannot be read, its epochs are taken from the batches", "partition", r.log.partition, "err", err)
 		c, r.noEpochs = &LeaderEpochCache{}, true
 	}
-	if c.isFileEmpty() && !r.clean {
+	if c.blank && !r.clean {
 		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.write
 	}
 	r.epochs = c
@@ -326,7 +331,7 @@ func (r *logLoad) finish(end int64) error {
 		if err != nil {
 			return err
 		}
-		r.segments = segmentList{s}
+		r.segments, r.recovered = segmentList{s}, r.recovered || end > 0
 	}
 	had := max(r.recoveryPoint, r.highWatermark)
 	if r.note != nil {
@@ -342,10 +347,8 @@ func (r *logLoad) finish(end int64) error {
 		recoveryPoint = end
 	}
 	gapsBelow := r.gapsBelow
-	l.listed.Store(gapsBelow >= 0)
 	if gapsBelow < 0 {
 		gapsBelow = r.segments.active().baseOffset
-		l.location.Load().dir.recoveryPointsChanged.Store(true)
 	}
 	l.gapsBelow.Store(gapsBelow)
 	if r.noEpochs {
@@ -362,7 +365,6 @@ func (r *logLoad) finish(end int64) error {
 	l.recoveryPoint.Store(recoveryPoint)
 	l.durableOffset.Store(recoveryPoint)
 	l.syncedOffset.Store(recoveryPoint)
-	l.loadedEnd = end
 	l.firstUnstable.Store(-1)
 	l.lastFlushMs.Store(l.manager.nowMs())
 	r.epochs.TruncateFromEnd(end)
@@ -371,7 +373,38 @@ func (r *logLoad) finish(end int64) error {
 	if err := r.loadProducers(end); err != nil {
 		return err
 	}
-	return r.syncRebuiltTxnIndexes()
+	if err := r.rewriteAfterFailure(); err != nil {
+		return err
+	}
+	return r.removeDamageMarks()
+}
+
+// rewriteAfterFailure writes the log's small files again after a failed sync. Their bytes may be in the page cache only,
+// and no later sync would write them. The journal finds a log by the topic id in partition.metadata. The modification time is
+// kept, because it tells which of two logs is newer (see duplicateLogs).
+func (r *logLoad) rewriteAfterFailure() error {
+	if !r.failed {
+		return nil
+	}
+	fsys := r.log.fs()
+	for _, name := range []string{PartitionMetadataName, LeaderEpochCheckpointName} {
+		path := filepath.Join(r.dir, name)
+		f, err := fsys.OpenFile(path, os.O_RDWR, 0)
+		if isNotExist(err) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		info, err := f.Stat()
+		if err == nil {
+			_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, 0, info.Size()))
+			err = cmp.Or(err, fsys.SetModTime(path, info.ModTime()))
+		}
+		if err := cmp.Or(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // firstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the
@@ -383,11 +416,7 @@ func (r *logLoad) firstSegment(base int64) (*segment, error) {
 		s.jitter = l.manager.jitter(l.config.Load())
 		return s, nil
 	}
-	s, err := l.newSegmentLocked(l.config.Load(), base, l.manager.nowMs())
-	if err != nil {
-		return nil, err
-	}
-	return s, l.fs().SyncDir(r.dir)
+	return l.newSegmentLocked(l.config.Load(), base, l.manager.nowMs())
 }
 
 // parseLogDirName parses the name of a log's directory. The name is topic-partition, optionally followed by a dot, a

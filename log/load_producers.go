@@ -58,22 +58,14 @@ func (r *logLoad) markUnindexed(s *segment) error {
 	return f.Close()
 }
 
-// syncRebuiltTxnIndexes syncs the transaction indexes that were rebuilt below the recovery point, because no flush
-// does that. Then it removes the damaged ones.
-func (r *logLoad) syncRebuiltTxnIndexes() error {
-	l := r.log
-	if l.owesTxns || len(r.damagedTxnIndexes) == 0 && r.txnsFrom >= r.recoveryPoint {
+// removeDamageMarks removes the marks of damaged transaction indexes. It first flushes the rebuilt indexes, which may lie
+// below the recovery point, where no other flush reaches. On a full disk the marks stay for the next start.
+func (r *logLoad) removeDamageMarks() error {
+	if len(r.damagedTxnIndexes) == 0 {
 		return nil
 	}
-	for _, s := range r.segments {
-		if x := s.txnIndex.Load(); x != nil && s.baseOffset >= r.txnsFrom {
-			if err := x.Flush(); err != nil {
-				return err
-			}
-		}
-	}
-	if err := l.fs().SyncDir(r.dir); err != nil {
-		return err
+	if err := r.log.flushLocked(min(slices.Min(r.damagedTxnIndexes), r.recoveryPoint)); err != nil {
+		return r.log.retryIfFull(err)
 	}
 	for _, base := range r.damagedTxnIndexes {
 		if err := r.removeLeftover(segmentName(base, damagedTxnIndexSuffix)); err != nil {
@@ -113,12 +105,8 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	p := NewProducerStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	p.SetSnapshots(r.snapshots)
-	// Durably remove the snapshots above the log end offset, which describe lost batches. If a power cut brought one back,
-	// it would appear to describe the new batches at the same offsets.
-	if newest, _ := p.LatestSnapshot(); newest > end {
-		if err := errors.Join(p.RemoveSnapshotsAfter(end), l.fs().SyncDir(r.dir)); err != nil {
-			return err
-		}
+	if err := p.RemoveSnapshotsAfter(end); err != nil { // they describe lost batches
+		return err
 	}
 	drop := dropSnapshots
 	if r.clean {
@@ -138,6 +126,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	} else if err := r.reloadProducers(p, end); err != nil {
 		return err
 	}
+	r.tidied = r.tidied || len(p.snapshots) < len(r.snapshots)
 	l.producersSeen.Store(!p.IsEmpty())
 	if p.IsEmpty() && r.clean && !r.recovered {
 		return nil // producersLocked loads it again when it is needed
@@ -150,31 +139,14 @@ func (r *logLoad) loadProducers(end int64) error {
 // reloadProducers loads the state of producers from a snapshot at or below txnsFrom. Replaying the log from such a
 // snapshot visits every marker that may be missing from the transaction indexes.
 func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
-	l, below := r.log, r.snapshotsBelow(end)
-	err := l.reloadProducersBelowLocked(p, end, min(below, r.txnsFrom+1))
-	if errors.As(err, new(*CorruptBatchError)) && r.txnsFrom+1 < below {
+	l, recall := r.log, int64(recallSizeAfterCrash)
+	if r.clean {
+		recall = recallSize
+	}
+	err := l.reloadProducersBelowLocked(p, end, r.txnsFrom+1, recall)
+	if errors.As(err, new(*CorruptBatchError)) && r.txnsFrom != noTxnsDoubted {
 		l.manager.opts.Logger.Warn("Cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
-		err = l.reloadProducersBelowLocked(p, end, below)
+		err = l.reloadProducersBelowLocked(p, end, math.MaxInt64, recall)
 	}
 	return err
-}
-
-// snapshotsBelow returns an exclusive upper bound for the offset of the producer snapshot that recovery starts from. After
-// a kill, each producer resends up to five unacknowledged batches. Some of them may be older than the newest snapshot,
-// which records only one batch per producer. So the newest snapshot is skipped if replaying from the previous one is
-// cheap, which is the case unless both were taken at a segment roll.
-func (r *logLoad) snapshotsBelow(end int64) int64 {
-	if r.clean {
-		return math.MaxInt64
-	}
-	within := slices.DeleteFunc(slices.Sorted(slices.Values(r.snapshots)), func(offset int64) bool { return offset > end })
-	atRoll := func(offset int64) bool {
-		i := r.segments.floor(offset)
-		return i >= 0 && r.segments[i].baseOffset == offset
-	}
-	n := len(within)
-	if n == 0 || atRoll(within[n-1]) && (n == 1 || atRoll(within[n-2])) {
-		return math.MaxInt64
-	}
-	return within[n-1]
 }

@@ -211,8 +211,7 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 	return next, cut, nil
 }
 
-// drop renames the files of segments for later deletion. It syncs the directory, so that a power cut cannot bring them
-// back after new batches have been appended.
+// drop renames the files of segments for later deletion.
 func (r *logLoad) drop(segments segmentList) error {
 	l := r.log
 	for _, s := range segments {
@@ -225,5 +224,5 @@ func (r *logLoad) drop(segments segmentList) error {
 			}
 		}
 	}
-	return l.fs().SyncDir(r.dir)
+	return nil
 }

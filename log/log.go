@@ -93,7 +93,7 @@ type TimestampOffset struct {
 //
 // and the base offset of the first segment is not above the log start offset.
 //
-// Lock order: mu, then the lock of the directory's journal, then openMu, then the locks of the manager's segment cache,
+// Lock order: flushMu, then mu, then the lock of the directory's journal, then openMu, then the locks of the manager's segment cache,
 // flushers and checkpoints. A goroutine never holds the mu of two logs, unless it got the second with TryLock.
 type Log struct {
 	// Constant after open.
@@ -115,13 +115,10 @@ type Log struct {
 	producersSeen     atomic.Bool   // a batch with a producer id was appended, or producers were known at startup
 	nameChanges       atomic.Uint32 // counts file creations and removals that need a sync of the directory
 	syncedNameChanges atomic.Uint32 // value of nameChanges when the last successful directory sync began
-	created           atomic.Bool   // the creation of the log's directory has been synced
-	listed            atomic.Bool   // the log is in the recovery point checkpoint
 	closed            atomic.Bool
 	dirty             atomic.Bool // queued to have its progress recorded, see progressFile
 	topicID           [2]atomic.Uint64
-	topicIDUnreadable bool  // set during loading, before the log is shared
-	loadedEnd         int64 // the log end offset at loading; written before the log is shared
+	topicIDUnreadable bool // set during loading, before the log is shared
 	logStartOffset    atomic.Int64
 	highWatermark     atomic.Int64
 	logEndOffset      atomic.Int64
@@ -144,13 +141,12 @@ type Log struct {
 	firstSequences map[int64]firstSequence // by producer id; nil until one is needed
 
 	waiters   *durableWaiters // callers that wait for durableOffset to rise; nil if there are none
-	successor *Log            // the log that replaces this one; once it is set, durableOffset does not change and no waiter is answered here
+	successor *Log            // the log that replaces this one, see [Manager.SwapFuture]
 
 	// The segment and file position at which the batches above the durable offset begin. durableIn is nil if that is
 	// unknown, or if the journal must not be used.
 	durableIn  *segment
 	durablePos int64
-	cutAt      int64 // offset of the last truncation, which may lie inside a batch
 
 	// comparedAt is used only by a future log (see [Log.IsFuture]). It is the value that the current log's truncations
 	// counter had when the two logs were last compared.
@@ -165,8 +161,8 @@ type Log struct {
 	rest    func() error                 // remaining steps of a half-done operation, see unfinished.go; guarded by mu
 	// finishing is set while the function in the field rest runs. It allows that function to open segments although the log
 	// is offline.
-	finishing atomic.Bool
-	owesTxns  bool // a transaction index lacks entries, see unfinished.go; guarded by mu
+	finishing      atomic.Bool
+	hasPendingTxns bool // a transaction index lacks entries, see unfinished.go; guarded by mu
 
 	openMu  sync.Mutex // held while a segment's file is opened
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time
@@ -186,7 +182,7 @@ func (l *Log) Partition() protocol.TopicPartition { return l.partition }
 func (l *Log) TopicID() protocol.UUID { return uuidOf(l.topicID[0].Load(), l.topicID[1].Load()) }
 
 // TopicIDUnreadable reports whether the log was found with a partition.metadata that cannot be read. A power cut
-// within seconds of a topic's creation leaves such a file. The records may then be this topic's or those of a deleted
+// during a topic's creation leaves such a file. The records may then be this topic's or those of a deleted
 // topic of the same name.
 func (l *Log) TopicIDUnreadable() bool { return l.topicIDUnreadable && l.TopicID().IsZero() }
 
@@ -512,25 +508,26 @@ func (l *Log) producersLocked() (*ProducerStateManager, error) {
 
 // reloadProducersLocked loads the producer state as of end into p, from the newest snapshot and the batches after it.
 func (l *Log) reloadProducersLocked(p *ProducerStateManager, end int64) error {
-	return l.reloadProducersBelowLocked(p, end, math.MaxInt64)
+	return l.reloadProducersBelowLocked(p, end, math.MaxInt64, recallSize)
 }
 
-// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than the last
-// argument.
-func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below int64) error {
-	if err := p.truncateAndReloadBelow(l.logStartOffset.Load(), end, below, l.manager.nowMs()); err != nil {
+// reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than below.
+// recall is the argument size of [Log.recallBatches].
+//
+// The state covers all batches in the segments, also those below the log start offset. If the checkpoint with that offset
+// is lost, these batches are served again, and their transactions must still be known.
+func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below, recall int64) error {
+	if err := p.truncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.nowMs()); err != nil {
 		return err
 	}
 	if err := l.closeVanishedTxns(p); err != nil {
 		return err
 	}
-	if err := l.recallBatches(p, *l.segments.Load(), p.EndOffset()); err != nil {
+	if err := l.recallBatches(p, *l.segments.Load(), p.EndOffset(), recall); err != nil {
 		return err
 	}
-	if p.EndOffset() < end {
-		if err := l.replayProducers(p, *l.segments.Load(), p.EndOffset(), end); err != nil {
-			return err
-		}
+	if err := l.replayProducers(p, *l.segments.Load(), p.EndOffset(), end); err != nil {
+		return err
 	}
 	p.SetEndOffset(end)
 	if !p.IsEmpty() {

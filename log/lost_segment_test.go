@@ -1,7 +1,6 @@
 package log
 
 import (
-	"bytes"
 	"encoding/binary"
 	"os"
 	"path/filepath"
@@ -69,8 +68,8 @@ func TestPowerCutLeavesNoHole(t *testing.T) {
 	}
 }
 
-// A truncation into a batch leaves offsets without records. That must not make the start take other gaps for right.
-func TestPowerCutLeavesNoHoleBeforeATruncation(t *testing.T) {
+// A truncation into a batch leaves offsets without records. A start after a power cut must keep the batches after them.
+func TestGapOfTruncationIsNotTakenForLoss(t *testing.T) {
 	dir := t.TempDir()
 	cfg := configWith(func(c *Config) { c.SegmentSize = 1000 })
 	m := testManager(t, dir, func(o *ManagerOptions) { o.Config = cfg })
@@ -92,14 +91,6 @@ func TestPowerCutLeavesNoHoleBeforeATruncation(t *testing.T) {
 	if all := baseOffsets(t, m.Get(testPartition)); len(all) != 4 {
 		t.Errorf("after a power cut that took nothing the log has batches at %v", all)
 	}
-	kill(m)
-	if err := os.Truncate((*l.segments.Load())[0].path(filepath.Join(dir, "t-0"), logSuffix), 0); err != nil {
-		t.Fatal(err)
-	}
-	l = testManager(t, dir, func(o *ManagerOptions) { o.Config, o.BootID = cfg, "boot-3" }).Get(testPartition)
-	if l.LogEndOffset() != 0 {
-		t.Errorf("the first segment is lost, and the log ends at %d", l.LogEndOffset())
-	}
 }
 
 // A recovery cuts off what a power cut has damaged, and other batches take its place. The next power cut can leave old
@@ -118,13 +109,11 @@ func TestPowerCutMixesNoBatchWithWhatRecoveryCutOff(t *testing.T) {
 	mustAppend(t, l, first)
 	l.Flush()
 	kill(m) // before the recovery point is on the disk
-	file := fsys.names["/data/t-0/00000000000000000000.log"]
-	if len(file.data) != sector-8 {
-		t.Fatalf("the first batch has %d bytes", len(file.data))
+	path := "/data/t-0/" + segmentName(0, logSuffix)
+	if l.Size() != sector-8 {
+		t.Fatalf("the first batch has %d bytes", l.Size())
 	}
-	damaged := append(binary.BigEndian.AppendUint64(nil, 2), make([]byte, sector)...)
-	file.data = append(file.data, damaged...)
-	file.durable = bytes.Clone(file.data)
+	fsys.damage(t, path, func(b []byte) []byte { return append(binary.BigEndian.AppendUint64(b, 2), make([]byte, sector)...) })
 
 	m = open("boot-2")
 	l = m.Get(testPartition)
@@ -132,8 +121,12 @@ func TestPowerCutMixesNoBatchWithWhatRecoveryCutOff(t *testing.T) {
 		mustAppend(t, l, testBatch(t, 1, 100, 1000))
 	}
 	kill(m)
-	clear(file.data[sector-8 : sector])
-	copy(file.data[:sector], file.durable)
+	synced := contentOf(t, fsys.disk.Synced(), path)
+	fsys.damage(t, path, func(b []byte) []byte {
+		clear(b[sector-8 : sector])
+		copy(b[:sector], synced)
+		return b
+	})
 
 	l = open("boot-3").Get(testPartition)
 	if got := baseOffsets(t, l); !slices.Equal(got, []int64{0}) || l.LogEndOffset() != 1 {

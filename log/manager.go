@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -50,6 +51,8 @@ type ManagerOptions struct {
 	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in an eighth of the
 	// memory limit, at most 4 million.
 	MaxProducers    int
+	repeatable      bool                                  // for tests
+	sharedSyncFrom  int                                   // for tests
 	journalFileSize int64                                 // for tests
 	NoBackground    bool                                  // tests call the Run… methods themselves
 	OnDirFailure    func(dir string, err error, left int) // left is how many directories are still in use; must not block
@@ -146,16 +149,13 @@ type Manager struct {
 	scanners     sync.Pool // of *batchScanner
 	longScanners sync.Pool // of *batchScanner with large windows
 
-	defaultConfig atomic.Pointer[Config]
-
-	creating [32]sync.Mutex // striped by partition; held while a log is created, moved or deleted
+	changing sync.Mutex // held while logs are created, swapped or deleted; taken before the locks of a log
 
 	mu      sync.RWMutex
 	logs    map[protocol.TopicPartition]*Log
 	futures map[protocol.TopicPartition]*Log
 	broken  map[protocol.TopicPartition]*brokenLog // logs that could not be loaded
 	absent  map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findAbsent
-	strays  []*Log
 
 	duplicates []duplicateLogs // partitions with two logs; used only during startup
 	absentDirs []protocol.UUID // see NoteAbsentDirs
@@ -166,7 +166,7 @@ type Manager struct {
 }
 
 // OpenManager locks the data directories, checks or writes their meta.properties, and loads their logs. It recovers
-// logs that were not closed. A directory that fails goes offline. OpenManager returns an error only if all directories
+// logs that were not closed, and syncs them. A directory that fails goes offline. OpenManager returns an error only if all directories
 // fail, or if one is in use by another process or belongs to another broker.
 func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 	opts.setDefaults()
@@ -178,7 +178,6 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 	m.groupBuffers.New = func() any { return new([]byte) }
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }
 	m.longScanners.New = func() any { return newBatchScanner(longScanWindow) }
-	m.defaultConfig.Store(opts.Config)
 	m.brokerEpoch.Store(-1)
 	if err := m.open(ctx); err != nil {
 		for _, d := range m.dirs {
@@ -209,7 +208,6 @@ func (m *Manager) open(ctx context.Context) error {
 		m.dirs = append(m.dirs, newDataDir(m, path))
 	}
 	for _, d := range m.dirs {
-		d.progress.bootID = m.opts.BootID
 		var inUse *InUseError
 		if err := d.open(); errors.As(err, &inUse) {
 			return err
@@ -218,14 +216,9 @@ func (m *Manager) open(ctx context.Context) error {
 	if err := m.checkIdentities(); err != nil {
 		return err
 	}
-	if err := m.load(ctx); err != nil {
+	loads, err := m.load(ctx)
+	if err != nil {
 		return err
-	}
-	if len(m.live()) == 0 {
-		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].err())
-	}
-	for _, d := range m.live() {
-		d.progress.recovered()
 	}
 	m.resolveDuplicates()
 	if err := m.makeCleaner(); err != nil {
@@ -233,9 +226,11 @@ func (m *Manager) open(ctx context.Context) error {
 	}
 	m.running.Store(true)
 	m.RunSpaceCheck()
-	for _, d := range m.live() {
-		d.lowerRecoveryPoints()
-		d.journal.emptyFull()
+	for _, r := range loads {
+		r.finish()
+	}
+	if len(m.live()) == 0 {
+		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].err())
 	}
 	m.startBackground()
 	return nil
@@ -381,7 +376,7 @@ func (m *Manager) jitter(cfg *Config) int64 {
 func (m *Manager) newLog(tp protocol.TopicPartition, at *location) *Log {
 	l := &Log{partition: tp, manager: m}
 	l.location.Store(at)
-	cfg := m.defaultConfig.Load()
+	cfg := m.opts.Config
 	if m.opts.ConfigOf != nil {
 		if c := m.opts.ConfigOf(tp.Topic); c != nil {
 			cfg = c
@@ -426,39 +421,23 @@ func (m *Manager) Future(tp protocol.TopicPartition) *Log {
 }
 
 // Logs iterates over the current logs, in no particular order.
-func (m *Manager) Logs() iter.Seq[*Log] {
-	return func(yield func(*Log) bool) {
-		for _, l := range m.snapshot() {
-			if !yield(l) {
-				return
-			}
-		}
-	}
-}
+func (m *Manager) Logs() iter.Seq[*Log] { return slices.Values(m.snapshot()) }
 
-// snapshot returns the current logs. With [ManagerOptions.NoBackground] they are sorted, so that a simulation is deterministic.
-func (m *Manager) snapshot() []*Log {
+// snapshot returns the current logs.
+func (m *Manager) snapshot() []*Log { return m.list(m.logs) }
+
+// everyLog returns all current and future logs.
+func (m *Manager) everyLog() []*Log { return append(m.snapshot(), m.list(m.futures)...) }
+
+// list returns the current or the future logs. They are sorted for tests that must be repeatable, such as a simulation.
+func (m *Manager) list(of map[protocol.TopicPartition]*Log) []*Log {
 	m.mu.RLock()
-	defer m.mu.RUnlock()
-	logs := make([]*Log, 0, len(m.logs)+len(m.futures))
-	for _, l := range m.logs {
-		logs = append(logs, l)
-	}
-	if m.opts.NoBackground {
+	logs := slices.AppendSeq(make([]*Log, 0, len(of)), maps.Values(of))
+	m.mu.RUnlock()
+	if m.opts.NoBackground || m.opts.repeatable {
 		slices.SortFunc(logs, func(a, b *Log) int {
 			return cmp.Or(cmp.Compare(a.partition.Topic, b.partition.Topic), cmp.Compare(a.partition.Partition, b.partition.Partition))
 		})
-	}
-	return logs
-}
-
-// everyLog returns all current and future logs.
-func (m *Manager) everyLog() []*Log {
-	logs := m.snapshot()
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for _, l := range m.futures {
-		logs = append(logs, l)
 	}
 	return logs
 }
@@ -468,15 +447,6 @@ func (m *Manager) Count() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return len(m.logs)
-}
-
-// SetDefaultConfig changes the settings of topics that have no overrides. It applies to logs created later and to existing
-// logs that use the previous default.
-func (m *Manager) SetDefaultConfig(c *Config) {
-	old := m.defaultConfig.Swap(c)
-	for _, l := range m.everyLog() {
-		l.config.CompareAndSwap(old, c)
-	}
 }
 
 // Dirs describes the data directories, in the order configured.

@@ -8,9 +8,6 @@ import (
 	"sync"
 )
 
-// If a directory has at least this many unsynced logs, shutdown syncs the whole file system instead of each log.
-const syncAllFrom = 32
-
 // Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
 // the logs. A directory that is already offline is not an error. The logs must not be used any more.
 func (m *Manager) Close(ctx context.Context) error {
@@ -62,40 +59,28 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	defer d.progress.close(false)
 	defer d.journal.close(false)
 	d.finishLogs()
-	var logs, unsynced []*Log
-	for _, l := range everyLog {
-		if l.location.Load().dir == d {
-			logs = append(logs, l)
-			if l.recoveryPoint.Load() < l.logEndOffset.Load() {
-				unsynced = append(unsynced, l)
-			}
-		}
-	}
+	logs := slices.DeleteFunc(slices.Clone(everyLog), func(l *Log) bool { return l.location.Load().dir != d })
 	if d.err() != nil {
 		m.inParallel(ctx, logs, (*Log).close)
 		return nil // the failure was logged when the directory went offline
 	}
-	whole := m.leaveOutFailed(d, &logs, &unsynced)
-	all, canSyncAll := m.opts.FS.(interface{ SyncAll(string) error })
-	syncAll := canSyncAll && len(unsynced) >= syncAllFrom
-	err := m.inParallel(ctx, logs, func(l *Log) error { return l.completeFiles(!syncAll) })
-	if err == nil && syncAll {
-		if err = all.SyncAll(d.path); err != nil {
-			err = d.fail("sync", &syncError{err})
-		} else {
-			for _, l := range unsynced {
-				l.recoveryPoint.Store(l.logEndOffset.Load())
-			}
+	// The marker of a clean shutdown comes last, and only if the next start can trust every log without a check.
+	count := len(logs)
+	logs = slices.DeleteFunc(logs, func(l *Log) bool { return l.failure.Load() != nil })
+	whole := len(logs) == count && !m.hasBroken(d)
+	used := slices.DeleteFunc(slices.Clone(logs), (*Log).isUntouched)
+	err := m.inParallel(ctx, used, (*Log).completeFiles)
+	if err == nil {
+		err = d.flushAll(ctx, used, sharedSyncFrom, func(_ *Log, err error) error { return err })
+		if err != nil && ctx.Err() == nil {
+			err = d.fail("sync the logs", err)
 		}
 	}
 	if closeErr := m.inParallel(ctx, logs, (*Log).close); closeErr != nil || err != nil {
 		return cmp.Or(err, closeErr)
 	}
-	if err := m.checkpointAll(d); err != nil {
-		return d.fail("write a checkpoint", err)
-	}
-	if !whole {
-		return nil
+	if err := d.writeCheckpoints(); err != nil || !whole {
+		return err
 	}
 	if err := d.progress.close(true); err != nil {
 		return d.fail("remove the progress file", err)
@@ -109,23 +94,24 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	return nil
 }
 
-// leaveOutFailed removes failed logs from the lists. It reports whether the directory can get the marker of a clean
-// shutdown. It cannot if a log has failed or could not be loaded, because the next start must recover that log.
-func (m *Manager) leaveOutFailed(d *dataDir, lists ...*[]*Log) (whole bool) {
-	whole = true
-	for _, list := range lists {
-		*list = slices.DeleteFunc(*list, func(l *Log) bool {
-			failed := l.failure.Load() != nil
-			whole = whole && !failed
-			return failed
-		})
-	}
+// hasBroken reports whether a log in the directory could not be loaded.
+func (m *Manager) hasBroken(d *dataDir) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, failure := range m.broken {
-		whole = whole && (failure.Dir != d.path || failure.Err == errAbsent)
+		if failure.Dir == d.path && failure.Err != errAbsent {
+			return true
+		}
 	}
-	return whole
+	return false
+}
+
+// isUntouched reports whether a shutdown has nothing to write for the log. Every change of batches loads the producers.
+func (l *Log) isUntouched() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.epochs.Load()
+	return l.producers == nil && !l.producersLost && l.isFlushed() && (l.isEmpty() || c == nil || c.unwritten() == 0)
 }
 
 // inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls
@@ -177,24 +163,20 @@ func (l *Log) close() error {
 }
 
 // completeFiles completes the log's files for a clean shutdown: the largest timestamp of the active segment gets its
-// index entry, and the log gets a producer snapshot at its end. With sync set everything is durable afterwards.
-// Otherwise the caller syncs.
-func (l *Log) completeFiles(sync bool) error {
+// index entry, and the log gets a producer snapshot at its end. The caller flushes the log.
+func (l *Log) completeFiles() error {
 	l.mu.Lock()
-	err := l.Err()
-	if err == nil {
-		if err = l.completeFilesLocked(sync); err != nil {
-			err = l.fail("close", err)
-		}
+	defer l.mu.Unlock()
+	if err := l.completeFilesLocked(); err != nil {
+		return l.fail("close", err)
 	}
-	l.mu.Unlock()
-	if err != nil || !sync {
-		return err
-	}
-	return l.Flush()
+	return nil
 }
 
-func (l *Log) completeFilesLocked(sync bool) error {
+func (l *Log) completeFilesLocked() error {
+	if err := l.Err(); err != nil {
+		return err
+	}
 	active := l.segments.Load().active()
 	if active.timeDirty {
 		_, x, err := l.openForAppendLocked(active)
@@ -203,21 +185,8 @@ func (l *Log) completeFilesLocked(sync bool) error {
 		}
 		x.noteTime(active)
 	}
-	if o := active.open.Load(); o != nil {
-		if err := o.writeIndexes(); err != nil {
-			return err
-		}
-	}
 	if l.producersLost {
 		if _, err := l.producersLocked(); err != nil {
-			return err
-		}
-	}
-	if l.logEndOffset.Load() == l.logStartOffset.Load() && active.size.Load() == 0 && l.producers == nil {
-		return nil
-	}
-	if c := l.epochs.Load(); c != nil {
-		if err := c.write(l.fs(), l.Dir(), sync); err != nil {
 			return err
 		}
 	}
@@ -225,18 +194,11 @@ func (l *Log) completeFilesLocked(sync bool) error {
 		return nil
 	}
 	l.producersSeen.Store(!l.producers.IsEmpty())
-	if err := l.settleTxnsLocked(); err != nil {
+	if err := l.flushPendingTxnsLocked(); err != nil {
 		return err
 	}
-	if err := l.producers.TakeSnapshot(sync); err != nil {
+	if err := l.producers.TakeSnapshot(); err != nil {
 		return err
-	}
-	// Make the snapshot's name durable if a transaction is open. After a clean shutdown, a startup that finds no snapshot
-	// assumes that there are no open transactions.
-	if _, open := l.producers.FirstUnstableOffset(); open && sync {
-		if err := l.fs().SyncDir(l.Dir()); err != nil {
-			return err
-		}
 	}
 	return l.removeStraySnapshots(l.producers, *l.segments.Load())
 }

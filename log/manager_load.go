@@ -29,10 +29,13 @@ type dirLoad struct {
 	notes          map[protocol.TopicPartition]progressNote
 	failed         bool // the directory failed when it was last used, see progressFile
 	compacted      map[protocol.TopicPartition]int64
+
+	unsynced []*Log // loaded logs that may have unsynced changes; guarded by Manager.mu
 }
 
-// load finds the logs in all directories and loads them, in parallel.
-func (m *Manager) load(ctx context.Context) error {
+// load finds the logs in all directories, loads them in parallel, and flushes those that a crash or the repair may have
+// left unsynced. It returns what [dirLoad.finish] needs.
+func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	m.wasClean, m.stoppedEpoch = true, -1
 	var loads []*dirLoad
 	var stopped []int64 // broker epochs of the directories' markers
@@ -76,44 +79,51 @@ func (m *Manager) load(ctx context.Context) error {
 	}
 	close(next)
 	wg.Wait()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
 	for _, r := range loads {
 		r.findAbsent()
-		r.findStaleEntries()
-		m.opts.Logger.Info("Loaded logs", "dir", r.dir.path, "count", len(r.names), "clean", r.clean)
-	}
-	return nil
-}
-
-// findStaleEntries finds the entries of the recovery point checkpoint that would be wrong once new records are appended. An
-// entry is stale if its log is not in the directory, if it is above the end of its log, or if recovery found an offset gap
-// that the checkpoint does not record (see gaps.go).
-func (r *dirLoad) findStaleEntries() {
-	d := r.dir
-	d.deleted = make(map[protocol.TopicPartition]bool)
-	for tp, offset := range r.recoveryPoints {
-		if l := r.manager.logs[tp]; l == nil || l.location.Load().dir != d {
-			d.deleted[tp] = true
-		} else if offset > l.recoveryPoint.Load() || r.gapsBelow != nil && l.gapsBelow.Load() > r.gapsBelow[tp] {
-			d.recoveryPointsAhead = true
+		wg.Go(func() { r.flushLogs(ctx) })
+		if m.opts.NoBackground {
+			wg.Wait() // one directory after the other, as in inParallel
 		}
 	}
+	wg.Wait()
+	return loads, ctx.Err()
 }
 
-// lowerRecoveryPoints rewrites the recovery point checkpoint at the end of startup if it has an offset above the end of its
-// log. Otherwise new batches below that offset would count as synced: after a crash, recovery would neither check them nor
-// restore them from the journal.
-func (d *dataDir) lowerRecoveryPoints() {
-	// A checkpoint that another program wrote can wait: it is rewritten soon anyway, and always before the journal is used.
-	if !d.recoveryPointsAhead || !d.claimed.Swap(false) {
+// flushLogs makes durable what the last process has left in the page cache, and what recovery has changed. Afterwards the
+// recovery point of each log is at its end. A log that cannot be synced goes offline.
+func (r *dirLoad) flushLogs(ctx context.Context) {
+	err := r.dir.flushAll(ctx, r.unsynced, sharedSyncFrom, func(l *Log, err error) error {
+		if err = l.retryIfFull(err); err != nil && !isDiskError(err) {
+			l.takeOffline(&StorageError{Dir: r.dir.path, Op: "sync " + l.partition.String(), Err: err})
+			return nil
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		r.dir.fail("sync the logs", err)
+	}
+}
+
+// finish voids what the last process has recorded about the logs, which are all synced now. The notes and the journal go
+// first: those of a time before another program used the directory are valid again once the checkpoints are this program's.
+func (r *dirLoad) finish() {
+	d := r.dir
+	if d.err() != nil {
 		return
 	}
-	if err := d.claim(); err != nil {
-		d.recoveryPointsChanged.Store(true)
-		d.fail("write a checkpoint", err)
+	if d.progress.failed || !r.clean {
+		if err := d.progress.restart(slices.DeleteFunc(d.logs(), (*Log).isEmpty)); err != nil {
+			d.fail("note progress", &syncError{err})
+			return
+		}
 	}
+	d.journal.emptyFull()
+	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
+		d.claimed.Store(true) // a new directory has nothing to replace
+	}
+	d.claim()
+	r.manager.opts.Logger.Info("Loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 
 // prepare reads the files that belong to the directory itself. It removes the marker of the clean shutdown, so that a later
@@ -138,20 +148,20 @@ func (r *dirLoad) prepare() error {
 		if e.Type()&fs.ModeSymlink != 0 {
 			info, err := fsys.Stat(filepath.Join(d.path, e.Name()))
 			isDir = err == nil && info.IsDir()
+			d.hasLinks = d.hasLinks || isDir
 		}
 		if isDir {
 			r.names = append(r.names, e.Name())
 		}
 	}
-	r.recoveryPoints = r.readCheckpoint(d.recoveryPoints)
+	r.recoveryPoints = r.readCheckpoint(d.recoveryPoints.CheckpointFile)
 	others := writtenByOthers(r.recoveryPoints)
-	d.claimed.Store(!others && len(r.recoveryPoints) > 0)
 	// Remove the outdated journal and progress files. If Apache Kafka has run on this directory, it has left them in place,
 	// and they would appear valid again as soon as this program writes the recovery point checkpoint.
 	if clean || others {
 		outdated := journals
 		if clean {
-			outdated = append(outdated, progressName)
+			outdated = append(outdated, progressName, cleanShutdownName)
 		}
 		for _, name := range outdated {
 			if err := removeIfExists(fsys, filepath.Join(d.path, name)); err != nil {
@@ -168,32 +178,24 @@ func (r *dirLoad) prepare() error {
 			r.manager.opts.Logger.Warn("Progress file cannot be read and is ignored", "dir", d.path, "err", err)
 		}
 	}
-	if others && len(r.notes) > 0 {
+	if others {
 		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
-		if err := d.progress.forgetAll(); err != nil {
-			return err
-		}
 	}
 	r.gapsBelow = takeGaps(r.recoveryPoints)
-	d.recoveryPointsChanged.Store(r.gapsBelow == nil)
-	r.logStarts = r.readCheckpoint(d.logStarts)
-	r.highWatermarks = r.readCheckpoint(d.highWatermarks)
+	r.logStarts = r.readCheckpoint(d.logStarts.CheckpointFile)
+	r.highWatermarks = r.readCheckpoint(d.highWatermarks.CheckpointFile)
 	if !clean {
 		r.compacted = r.readCheckpoint(NewCheckpointFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
-		// The checkpoints may have entries for logs that were deleted before.
-		for _, name := range []string{RecoveryPointCheckpointName, HighWatermarkCheckpointName, LogStartCheckpointName} {
-			if _, err := fsys.Stat(filepath.Join(d.path, name)); err == nil {
-				d.deletedAny = true
-			}
+		// A sync of the file system reports the write errors of all files once, also old ones. If the sync after recovery
+		// were the first, such an error would take the directory offline.
+		if syncAll := d.sharedSync(len(r.names), sharedSyncFrom); syncAll != nil && syncAll() != nil {
+			r.failed = true
+			clear(r.notes)
+			d.progress.fail()
 		}
 	}
-	if clean {
-		if err := removeIfExists(fsys, filepath.Join(d.path, cleanShutdownName)); err != nil {
-			return err
-		}
-		return fsys.SyncDir(d.path)
-	}
-	return nil
+	// Recovery relies on the checkpoints that it has read, and on the marker being gone.
+	return fsys.SyncDir(d.path)
 }
 
 // readCheckpoint reads a checkpoint file. An unreadable file is logged and ignored. At worst, that makes recovery slower
@@ -240,7 +242,7 @@ func (r *dirLoad) loadOne(name string) {
 	}
 	var l *Log
 	var load logLoad
-	err := insist(func() error {
+	err := retryOnShortage(func() error {
 		l = m.newLog(tp, at)
 		load = logLoad{
 			log: l, dir: filepath.Join(d.path, name), clean: r.clean, failed: r.failed,
@@ -268,14 +270,13 @@ func (r *dirLoad) loadOne(name string) {
 		return
 	}
 	if load.recovered && !r.clean {
-		d.markDirty(l)
 		m.opts.Logger.Info("Recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LogStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
-	m.addLoaded(l)
+	r.addLoaded(l, !r.clean || load.recovered || load.tidied)
 }
 
 // holdsNoData reports whether the directory of a log has only its topic id, its leader epochs and empty files. A power
-// cut soon after the creation of a topic leaves such a directory.
+// cut during the creation of a topic leaves such a directory.
 func holdsNoData(fsys FS, dir string) bool {
 	files, err := fsys.ReadDir(dir)
 	return err == nil && !slices.ContainsFunc(files, func(f fs.DirEntry) bool {
@@ -317,7 +318,7 @@ func (l *Log) abandon() {
 		}
 		l.closeSegmentLocked(s)
 		if x := s.txnIndex.Load(); x != nil {
-			x.forgetOwed()
+			x.dropPending()
 		}
 	}
 }
@@ -331,10 +332,10 @@ func (r *dirLoad) leaveOut(l *Log, err error) {
 		return
 	}
 	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + l.partition.String(), Err: err},
-		log: l, offsets: map[*CheckpointFile]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64)}
+		log: l, offsets: map[*checkpoint]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64)}
 	l.segments.Store(&segmentList{newSegment(0, m.nowMs())}) // never read, but deleting the log needs a list of segments
 	r.dir.logCount.Add(1)
-	for file, offsets := range map[*CheckpointFile]map[protocol.TopicPartition]int64{
+	for file, offsets := range map[*checkpoint]map[protocol.TopicPartition]int64{
 		r.dir.recoveryPoints: r.recoveryPoints, r.dir.logStarts: r.logStarts, r.dir.highWatermarks: r.highWatermarks,
 	} {
 		if offset, ok := offsets[l.partition]; ok {
@@ -350,9 +351,9 @@ func (r *dirLoad) leaveOut(l *Log, err error) {
 // brokenLog is a log that could not be loaded, or is absent.
 type brokenLog struct {
 	StorageError
-	log       *Log                      // kept so that it can be deleted with its topic; nil if absent
-	offsets   map[*CheckpointFile]int64 // the log's offset in each checkpoint file at startup
-	gapsBelow int64                     // see gaps.go
+	log       *Log                  // kept so that it can be deleted with its topic; nil if absent
+	offsets   map[*checkpoint]int64 // the log's offset in each checkpoint file at startup
+	gapsBelow int64                 // see gaps.go
 }
 
 func segmentsOrNone(l *Log) *segmentList {
@@ -362,14 +363,17 @@ func segmentsOrNone(l *Log) *segmentList {
 	return &segmentList{}
 }
 
-func (m *Manager) addLoaded(l *Log) {
+func (r *dirLoad) addLoaded(l *Log, unsynced bool) {
+	m := r.manager
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l.location.Load().dir.logCount.Add(1)
+	if unsynced {
+		r.unsynced = append(r.unsynced, l)
+	}
+	r.dir.logCount.Add(1)
 	logs := m.listOf(l)
 	if other := logs[l.partition]; other != nil {
 		m.duplicates = append(m.duplicates, duplicateLogs{other, l})
-		l.location.Load().dir.recoveryPointsAhead = true // findStaleEntries does not see this log, and it may be kept
 		return
 	}
 	logs[l.partition] = l

@@ -1,11 +1,12 @@
 package log
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -25,7 +26,7 @@ func (m *Manager) dirFor(hint string) (*dataDir, error) {
 				}
 				return -1
 			}
-			return compareInt64(a.logCount.Load(), b.logCount.Load())
+			return cmp.Compare(a.logCount.Load(), b.logCount.Load())
 		}), nil
 	}
 	for _, d := range m.dirs {
@@ -36,88 +37,155 @@ func (m *Manager) dirFor(hint string) (*dataDir, error) {
 	return nil, protocol.Errorf(protocol.ErrLogDirNotFound, "there is no data directory %s", hint)
 }
 
-func (m *Manager) creatingLock(tp protocol.TopicPartition) *sync.Mutex {
-	h := uint32(tp.Partition)
-	for i := range len(tp.Topic) {
-		h = h*31 + uint32(tp.Topic[i])
-	}
-	return &m.creating[h%uint32(len(m.creating))]
+// NewLog describes a log for [Manager.CreateAll].
+type NewLog struct {
+	Partition protocol.TopicPartition
+	TopicID   protocol.UUID
+	Config    *Config // nil selects the default settings
+	Dir       string  // a data directory's path or id; "" selects the one with the fewest logs
 }
 
-// Create returns the log of a partition and creates it if it does not exist. A new log goes into the data directory
-// dirHint (a path or a directory id) or, if dirHint is empty, into the one with the fewest logs. A nil cfg selects the
-// default settings. If the log exists with another topic id, the error is INCONSISTENT_TOPIC_ID.
+// Create returns the log of a partition, and creates it as [Manager.CreateAll] does if it does not exist. The arguments are
+// the fields of [NewLog]. If the log exists with another topic id, the error is INCONSISTENT_TOPIC_ID.
 func (m *Manager) Create(tp protocol.TopicPartition, topicID protocol.UUID, cfg *Config, dirHint string) (*Log, error) {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
-	if l := m.Get(tp); l != nil {
-		if err := l.SetTopicID(topicID); err != nil {
-			return nil, err
-		}
-		if cfg != nil {
-			l.SetConfig(cfg)
-		}
-		return l, l.Err()
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	if err := m.createAll([]NewLog{{tp, topicID, cfg, dirHint}}); err != nil {
+		return nil, err
 	}
+	l := m.Get(tp)
+	if err := l.SetTopicID(topicID); err != nil {
+		return nil, err
+	}
+	if cfg != nil {
+		l.SetConfig(cfg)
+	}
+	return l, l.Err()
+}
+
+// CreateAll creates those of the logs that do not exist, and returns when they are on the disk. The logs share their
+// syncs. A log that cannot be created does not stop the others, and the result is the first error.
+func (m *Manager) CreateAll(logs []NewLog) error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	return m.createAll(logs)
+}
+
+func (m *Manager) createAll(specs []NewLog) (first error) {
+	created := make(map[*dataDir][]*Log)
+	seen := make(map[protocol.TopicPartition]bool)
+	for _, spec := range specs {
+		if seen[spec.Partition] || m.Get(spec.Partition) != nil {
+			continue
+		}
+		seen[spec.Partition] = true
+		l, err := m.beginCreation(spec)
+		if first = cmp.Or(first, err); err == nil {
+			d := l.location.Load().dir
+			created[d] = append(created[d], l)
+		}
+	}
+	for _, d := range m.dirs {
+		first = cmp.Or(first, d.commitCreation(created[d]))
+	}
+	return first
+}
+
+// beginCreation chooses the data directory of a new current log and creates its files.
+func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	m.mu.RLock()
-	broken := m.broken[tp]
+	broken := m.broken[spec.Partition]
 	m.mu.RUnlock()
 	if broken != nil {
 		return nil, broken
 	}
-	d, err := m.dirFor(dirHint)
+	m.deleteFuture(spec.Partition) // a copy of an earlier log, whose checkpoint entries the new log must not inherit
+	// A deletion that has failed leaves the old log under its name. The new log goes to the same data directory, which sets
+	// the old one aside. Otherwise a start would find both, and could prefer the old one.
+	for _, d := range m.live() {
+		if spec.Dir == "" && len(m.dirs) > 1 {
+			if _, err := m.opts.FS.Stat(filepath.Join(d.path, spec.Partition.String())); err == nil {
+				spec.Dir = d.path
+			}
+		}
+	}
+	d, err := m.dirFor(spec.Dir)
 	if err != nil {
 		return nil, err
 	}
-	l := m.newLog(tp, d.home)
-	if cfg != nil {
-		l.SetConfig(cfg)
+	l := m.newLog(spec.Partition, d.home)
+	if spec.Config != nil {
+		l.SetConfig(spec.Config)
 	}
-	if err := d.forgetDeleted(tp); err != nil {
-		return nil, err
+	return l, m.createDir(l, spec.TopicID)
+}
+
+// commitCreation makes new logs durable and puts them in service. Their entries in the recovery point checkpoint tell a later
+// start that gaps in them are losses (see gaps.go). Writing that file also syncs the names of their directories.
+func (d *dataDir) commitCreation(logs []*Log) error {
+	if len(logs) == 0 {
+		return nil
 	}
-	if err := m.createDir(l, topicID); err != nil {
-		return nil, err
+	m := d.manager
+	err := d.flushAll(context.Background(), logs, sharedCreationSyncFrom, func(_ *Log, err error) error { return err })
+	if err == nil {
+		m.mu.Lock()
+		for _, l := range logs {
+			m.listOf(l)[l.partition] = l
+		}
+		m.mu.Unlock()
+		err = d.recoveryPoints.write()
 	}
-	d.logCount.Add(1)
-	m.mu.Lock()
-	m.logs[tp] = l
-	m.mu.Unlock()
-	return l, nil
+	if err == nil {
+		return nil
+	}
+	for _, l := range logs {
+		m.unlist(m.listOf(l), l.partition)
+		l.undoCreation()
+	}
+	return d.fail("create logs", err)
+}
+
+// undoCreation removes a log whose creation has failed after createDir. If that fails too, an empty directory stays.
+func (l *Log) undoCreation() {
+	d := l.location.Load().dir
+	l.noMoreFiles()
+	d.logCount.Add(-1)
+	d.noteDeleted(l.partition)
+	if l.fs().RemoveAll(l.Dir()) == nil {
+		l.fs().SyncDir(d.path)
+	}
 }
 
 // createDir creates the directory of a new log and its partition.metadata. The segment files are created with the first
-// batch. Nothing is synced: if a power cut loses these files, the broker creates them again.
+// batch. The caller continues with [dataDir.commitCreation].
 func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
-	dir := l.Dir()
+	d, dir := l.location.Load().dir, l.Dir()
+	if err := d.forgetDeleted(l.partition); err != nil {
+		return err
+	}
 	err := m.opts.FS.Mkdir(dir, 0o755)
-	if err != nil {
-		if info, statErr := m.opts.FS.Stat(dir); statErr != nil || !info.IsDir() {
-			return l.creationError("create the directory", err)
-		}
-		if err := m.setAsideLeftover(l); err != nil {
-			return l.creationError("create the directory", err)
-		}
-	}
-	if !topicID.IsZero() {
-		if err := writeWholeFile(m.opts.FS, filepath.Join(dir, PartitionMetadataName), AppendPartitionMetadata(nil, topicID), false); err != nil {
-			return l.creationError("write partition.metadata", err)
-		}
-		l.storeTopicID(topicID)
-	}
-	now := m.nowMs()
-	s := newSegment(0, now)
+	s := newSegment(0, m.nowMs())
 	s.jitter, s.inNewDir = m.jitter(l.Config()), err == nil
+	if err != nil {
+		if info, statErr := m.opts.FS.Stat(dir); statErr == nil && info.IsDir() {
+			err = m.setAsideLeftover(l)
+		}
+	}
+	if err != nil {
+		return d.fail("create the directory of "+l.partition.String(), err)
+	}
 	l.segments.Store(&segmentList{s})
-	l.lastFlushMs.Store(now)
+	l.storeTopicID(topicID)
+	d.logCount.Add(1)
+	if topicID.IsZero() {
+		return nil
+	}
+	if err := writeWholeFile(m.opts.FS, filepath.Join(dir, PartitionMetadataName), AppendPartitionMetadata(nil, topicID), false); err != nil {
+		l.undoCreation()
+		return d.fail("write partition.metadata of "+l.partition.String(), err)
+	}
 	return nil
-}
-
-// creationError returns the error for a log that could not be created. The log is not in use yet, so only its data
-// directory can go offline.
-func (l *Log) creationError(op string, err error) error {
-	return l.location.Load().dir.fail(op+" of "+l.partition.String(), err)
 }
 
 // setAsideLeftover handles a directory that already exists where a new log is to be created. A directory without segments
@@ -142,83 +210,88 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 	return nil
 }
 
-// Delete immediately closes a partition's log and its future log, if any. The files are removed after
-// file.delete.delay.ms.
-func (m *Manager) Delete(tp protocol.TopicPartition) error {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
-	m.mu.Lock()
-	l := m.logs[tp]
-	if broken := m.broken[tp]; l == nil && broken != nil {
-		l = broken.log // delete it too, or every start would find it again
-	}
-	delete(m.logs, tp)
-	delete(m.broken, tp)
-	m.mu.Unlock()
-	if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
-		// The future log's data directory may have failed. Delete the current log anyway.
-		m.opts.Logger.Error("Cannot delete the future log of a deleted partition", "partition", tp, "err", err)
-	}
-	if l == nil {
-		for _, d := range m.live() {
-			d.noteDeleted(tp) // a checkpoint may have an entry for it
+// Delete closes the logs of partitions, with their future logs, and returns when no crash can bring them back. The logs share
+// their syncs. The files are removed after file.delete.delay.ms. The error is [ErrUnknownLog] if a partition has no log.
+func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	var logs []*Log
+	var unknown error
+	for _, tp := range partitions {
+		l := m.unlist(m.logs, tp)
+		m.mu.Lock()
+		if broken := m.broken[tp]; l == nil && broken != nil {
+			l = broken.log // delete it too, or every start would find it again
 		}
-		return ErrUnknownLog
+		delete(m.broken, tp)
+		m.mu.Unlock()
+		if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
+			// The future log's data directory may have failed. Delete the current log anyway.
+			m.opts.Logger.Error("Cannot delete the future log of a deleted partition", "partition", tp, "err", err)
+		}
+		if l == nil {
+			for _, d := range m.live() {
+				d.noteDeleted(tp) // a checkpoint may have an entry for it
+			}
+			unknown = ErrUnknownLog
+			continue
+		}
+		defer m.pauseCleaning(tp)()
+		logs = append(logs, l)
 	}
-	defer m.pauseCleaning(tp)()
-	err := m.retire(l, deleteSuffix)
-	if m.cleaner != nil {
-		err = errors.Join(err, m.cleaner.RemoveCheckpoint(l.DataDir(), tp))
+	err := m.retire(deleteSuffix, logs...)
+	for _, l := range logs {
+		if m.cleaner != nil {
+			err = errors.Join(err, m.cleaner.RemoveCheckpoint(l.DataDir(), l.partition))
+		}
 	}
-	return err
+	return cmp.Or(err, unknown)
 }
 
 // DeleteFuture deletes a partition's future log, which cancels its move to another data directory.
 func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	return m.deleteFuture(tp)
 }
 
-// deleteFuture is DeleteFuture for callers that hold the partition's creatingLock.
+// deleteFuture is DeleteFuture for callers that hold m.changing.
 func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
-	if m.Future(tp) != nil {
-		defer m.resumeCleaning(tp)
-	}
-	return m.takeOut(m.futures, tp, deleteSuffix)
-}
-
-// takeOut removes a log from list and retires it. The caller holds the partition's creatingLock.
-func (m *Manager) takeOut(list map[protocol.TopicPartition]*Log, tp protocol.TopicPartition, suffix string) error {
-	m.mu.Lock()
-	l := list[tp]
-	delete(list, tp)
-	m.mu.Unlock()
-	if l == nil {
+	future := m.unlist(m.futures, tp)
+	if future == nil {
 		return ErrUnknownLog
 	}
-	return m.retire(l, suffix)
+	defer m.resumeCleaning(tp)
+	return m.retire(deleteSuffix, future)
+}
+
+// unlist removes a partition's log from the current or the future logs. It returns the log, or nil.
+func (m *Manager) unlist(list map[protocol.TopicPartition]*Log, tp protocol.TopicPartition) *Log {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := list[tp]
+	delete(list, tp)
+	return l
 }
 
 // MarkStray takes a log that is not in the cluster metadata out of service. Its files are kept, in a directory that is
 // renamed to end in -stray.
 func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
-	lock := m.creatingLock(tp)
-	lock.Lock()
-	defer lock.Unlock()
+	m.changing.Lock()
+	defer m.changing.Unlock()
 	defer m.pauseCleaning(tp)()
+	l := m.unlist(m.logs, tp)
+	if l == nil {
+		return ErrUnknownLog
+	}
 	if m.cleaner != nil {
 		// Remove the cleaner checkpoint. It would be wrong for a new log of the same partition, which is not compacted
 		// yet.
-		if l := m.Get(tp); l != nil {
-			if err := m.cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
-				m.opts.Logger.Warn("Cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
-			}
+		if err := m.cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
+			m.opts.Logger.Warn("Cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
 		}
 	}
-	return m.takeOut(m.logs, tp, straySuffix)
+	return m.retire(straySuffix, l)
 }
 
 // suffixedName returns the directory name for a log that is not current: topic-partition, a dot, a unique id and the
@@ -229,37 +302,37 @@ func suffixedName(tp protocol.TopicPartition, suffix string) string {
 	return tp.Topic[:min(len(tp.Topic), 255-len(end))] + end
 }
 
-// retire closes a log that has been removed from all lists and renames its directory. If the log is to be deleted, it
-// also schedules the removal of that directory.
-func (m *Manager) retire(l *Log, suffix string) error {
-	loc := l.location.Load()
-	loc.dir.logCount.Add(-1)
-	loc.dir.noteDeleted(l.partition)
-	l.noMoreFiles()
-	l.mu.Lock()
-	err := l.retireLocked(suffix)
-	next := l.successor
-	waiters := l.takeWaitersLocked(func(durableWaiter) bool { return true })
-	l.mu.Unlock()
-	for _, w := range waiters {
-		if next != nil {
-			next.WaitDurable(w.offset, w.done)
-		} else {
-			w.done(ErrClosed)
+// retire closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
+// removal of deleted logs: otherwise a power cut could leave a part of their files under the old name.
+func (m *Manager) retire(suffix string, logs ...*Log) (first error) {
+	renamed := make(map[*dataDir][]*Log)
+	for _, l := range logs {
+		d := l.location.Load().dir
+		d.logCount.Add(-1)
+		d.noteDeleted(l.partition)
+		l.noMoreFiles()
+		l.mu.Lock()
+		err := l.retireLocked(suffix)
+		l.mu.Unlock()
+		d.flusher.answer(l, ErrClosed)
+		if first = cmp.Or(first, err); err == nil {
+			renamed[d] = append(renamed[d], l)
 		}
 	}
-	if err != nil {
-		return err
+	for _, d := range m.dirs {
+		if len(renamed[d]) == 0 {
+			continue
+		}
+		if err := retryOnShortage(func() error { return m.opts.FS.SyncDir(d.path) }); err != nil {
+			first = cmp.Or(first, d.fail("sync the new names of logs", err))
+		} else if suffix == deleteSuffix {
+			for _, l := range renamed[d] {
+				d.deletions.add(deletion{due: m.opts.Now().Add(l.config.Load().FileDeleteDelay), log: l})
+			}
+		}
 	}
-	if suffix == deleteSuffix {
-		loc.dir.deletions.add(deletion{due: m.opts.Now().Add(l.config.Load().FileDeleteDelay), log: l})
-		m.wakeBackground()
-	} else {
-		m.mu.Lock()
-		m.strays = append(m.strays, l)
-		m.mu.Unlock()
-	}
-	return nil
+	m.wakeBackground()
+	return first
 }
 
 // noMoreFiles closes the log, and waits until none of its files is being opened or created. After that, another log may
@@ -288,7 +361,7 @@ func (l *Log) retireLocked(suffix string) error {
 	if err != nil {
 		return err
 	}
-	if err := insist(func() error { return loc.dir.progress.forget(l) }); err != nil {
+	if err := retryOnShortage(func() error { return loc.dir.progress.forget(l) }); err != nil {
 		return loc.dir.fail("note progress", err)
 	}
 	// Delete the log even if there is no space to record that in the journal. The stale journal records could be applied
@@ -297,11 +370,9 @@ func (l *Log) retireLocked(suffix string) error {
 		return loc.dir.fail("write the journal", err)
 	}
 	name := suffixedName(l.partition, suffix)
-	if err := insist(func() error { return l.fs().Rename(l.Dir(), filepath.Join(loc.dir.path, name)) }); err != nil {
+	if err := retryOnShortage(func() error { return l.fs().Rename(l.Dir(), filepath.Join(loc.dir.path, name)) }); err != nil {
 		return loc.dir.fail("rename the directory of "+l.partition.String(), err)
 	}
 	l.location.Store(&location{dir: loc.dir, name: name})
-	loc.dir.renamed.Store(true)
-	l.manager.wakeBackground()
 	return nil
 }

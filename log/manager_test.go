@@ -226,10 +226,10 @@ func TestADeletedTopicLeavesNothingToItsSuccessorAfterAKill(t *testing.T) {
 	}
 	mustAppend(t, m.Get(testPartition), testBatch(t, 1, 100, 1))
 	kill(m)
-	m = testManager(t, dir, nil)
-	next := m.Get(testPartition)
-	if next.LogStartOffset() != 0 || next.LogEndOffset() != 1 || next.RecoveryPoint() != 0 {
-		t.Errorf("the new log is from %d to %d, recovery point %d", next.LogStartOffset(), next.LogEndOffset(), next.RecoveryPoint())
+	recoveryPoints, _ := m.dirs[0].recoveryPoints.Read()
+	next := testManager(t, dir, nil).Get(testPartition)
+	if next.LogStartOffset() != 0 || next.LogEndOffset() != 1 || recoveryPoints[testPartition] != 0 {
+		t.Errorf("the new log is from %d to %d, recovery points %v", next.LogStartOffset(), next.LogEndOffset(), recoveryPoints)
 	}
 }
 
@@ -318,7 +318,6 @@ func TestAReplicaThatMovesBackIsAsOnDiskAsItWas(t *testing.T) {
 				t.Errorf("%d: the checkpoint tells of %d as synced, it is so up to %d", i, point, l.RecoveryPoint())
 			}
 		}
-		m.CheckpointSwapped(l)
 		if points, err := l.location.Load().dir.recoveryPoints.Read(); err != nil || points[testPartition] != l.RecoveryPoint() {
 			t.Errorf("%d: the checkpoint tells of %d as synced, it is so up to %d, %v", i, points[testPartition], l.RecoveryPoint(), err)
 		}

@@ -144,28 +144,6 @@ func TestMovedLeaderKnowsWhereItsEpochBegins(t *testing.T) {
 	}
 }
 
-// After a kill the durable offset begins at the recovery point, although more records were synced and acknowledged.
-func TestMoveAfterKillKeepsAcknowledgedRecordsDurable(t *testing.T) {
-	fsys := newFaultyFS()
-	open := func() *Manager {
-		return testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = []string{"/a", "/b"}, fsys })
-	}
-	m := open()
-	appendDurably(t, testLog(t, m, nil))
-	m.RunUrgent()
-	m.RunProgress()
-	kill(m)
-	m = open()
-	copyAll(t, m, "/b")
-	if _, err := m.SwapFuture(testPartition, func(*Log) {}); err != nil {
-		t.Fatal(err)
-	}
-	inode := fsys.names["/b/t-0/"+segmentName(0, logSuffix)]
-	if len(inode.durable) != len(inode.data) {
-		t.Errorf("the old log is deleted, and %d of %d acknowledged bytes are synced in the new one", len(inode.durable), len(inode.data))
-	}
-}
-
 // The future log takes over the log start offset before it takes the place of the current one.
 func TestDeletionOfRecordsDuringSwapIsNotLost(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir()}

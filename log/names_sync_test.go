@@ -50,7 +50,8 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 			flush := func() {
 				fsys.beforeSyncDir, fsys.beforeOpen = nil, nil
 				must(l.Flush())
-				durable = fsys.onDisk[index] != nil
+				_, err := fsys.disk.Synced().Stat(index)
+				durable = err == nil
 			}
 			if other == "has not ended" {
 				abort()
@@ -58,7 +59,7 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 				must(l.syncBatches())
 			} else {
 				fsys.beforeOpen = func(name string, _ int) error {
-					if name == index && fsys.names[index] == nil {
+					if _, err := fsys.Stat(index); name == index && err != nil {
 						return l.syncNames()
 					}
 					return nil

@@ -70,7 +70,6 @@ var diskOperations = []struct {
 			return err
 		}
 		if _, err = m.SwapFuture(testPartition, func(*Log) {}); err == nil {
-			m.CheckpointSwapped(future)
 			m.RunDeletions()
 			m.RunUrgent()
 			m.RunProgress()

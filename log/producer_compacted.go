@@ -25,8 +25,13 @@ func (l *Log) closeVanishedTxns(p *ProducerStateManager) error {
 		if last := producer.lastDataOffset(); last >= txn.firstOffset {
 			end = last + 1
 		}
-		found, err := l.hasBatchOf(txn.producerID, txn.firstOffset, end)
-		if found || errors.As(err, new(*CorruptBatchError)) { // a damaged batch may belong to the transaction
+		err := l.scanRange(*l.segments.Load(), txn.firstOffset, end, func(_ *segment, scan *batchScanner) error {
+			if scan.header.magic >= 2 && scan.batch.ProducerID == txn.producerID {
+				return errFound
+			}
+			return nil
+		})
+		if err == errFound || errors.As(err, new(*CorruptBatchError)) { // a damaged batch may belong to the transaction
 			continue
 		}
 		if err != nil {
@@ -38,31 +43,4 @@ func (l *Log) closeVanishedTxns(p *ProducerStateManager) error {
 			"partition", l.partition, "producerId", txn.producerID, "offset", txn.firstOffset)
 	}
 	return nil
-}
-
-// hasBatchOf reports whether the segments have a batch of the producer in the offset range [from, to).
-func (l *Log) hasBatchOf(producerID, from, to int64) (found bool, err error) {
-	segments := *l.segments.Load()
-	scan := l.manager.scanner()
-	defer l.manager.scanners.Put(scan)
-	for _, s := range segments[max(0, segments.floor(from)):] {
-		if s.baseOffset >= to || found || err != nil {
-			break
-		}
-		if s.size.Load() == 0 {
-			continue
-		}
-		var o *openSegment
-		if o, err = l.acquire(s, false); err != nil {
-			break
-		}
-		err = o.walkFrom(scan, max(from, s.baseOffset), s.size.Load())
-		for more := true; more && !found && err == nil; {
-			more, err = scan.scan()
-			more = more && scan.header.baseOffset < to
-			found = more && scan.header.magic >= 2 && scan.header.lastOffset >= from && scan.batch.ProducerID == producerID
-		}
-		o.file.release()
-	}
-	return found, err
 }

@@ -7,20 +7,24 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// recallSize is how many bytes before a producer snapshot are searched for batches that the snapshot lacks: enough for
-// five batches of the usual size from each of a dozen producers.
-const recallSize = 1 << 20
+// How many bytes before a producer snapshot are searched for batches that the snapshot lacks. recallSize is enough for five
+// batches of the usual size from each of a dozen producers. After a crash, every producer sends all its unacknowledged
+// batches again, so the search goes further back.
+const (
+	recallSize           = 1 << 20
+	recallSizeAfterCrash = 16 << 20
+)
 
 // recallBatches completes the state that has just been loaded from a snapshot. A snapshot has only the last batch of each
 // producer, but a producer may send its last five batches again. The other four are read from the end of the log below the
-// snapshot's offset, at most recallSize bytes back. A producer whose batches lie further back is left with only its last
+// snapshot's offset, at most size bytes back. A producer whose batches lie further back is left with only its last
 // batch, which is all that Apache Kafka restores for any producer.
-func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below int64) error {
+func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below, size int64) error {
 	r := p.newRecall()
 	if r == nil {
 		return nil
 	}
-	err := l.scanTail(segments, below, recallSize, r.see)
+	err := l.scanTail(segments, below, size, r.see)
 	var corrupt *CorruptBatchError
 	if errors.As(err, &corrupt) {
 		return nil // not fatal here: a read of that batch will report the corruption

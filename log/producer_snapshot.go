@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -138,9 +137,9 @@ func writeWholeFile(fsys FS, path string, data []byte, sync bool) error {
 	return cmp.Or(err, f.Close())
 }
 
-// TakeSnapshot writes a snapshot at the current end offset, unless the last snapshot is already there. It syncs the file
-// if sync is set. After an error, the next call tries again even if the end offset has not changed.
-func (m *ProducerStateManager) TakeSnapshot(sync bool) error {
+// TakeSnapshot writes a snapshot at the current end offset, unless the last snapshot is already there. It does not sync
+// the file. After an error, the next call tries again even if the end offset has not changed.
+func (m *ProducerStateManager) TakeSnapshot() error {
 	if m.endOffset <= m.lastSnapshotOffset {
 		return nil
 	}
@@ -148,7 +147,7 @@ func (m *ProducerStateManager) TakeSnapshot(sync bool) error {
 	if i, found := slices.BinarySearch(m.snapshots, m.endOffset); !found {
 		m.snapshots = slices.Insert(m.snapshots, i, m.endOffset)
 	}
-	if err := writeWholeFile(m.fs, m.snapshotPath(m.endOffset), AppendProducerSnapshot(nil, m.snapshotEntries()), sync); err != nil {
+	if err := writeWholeFile(m.fs, m.snapshotPath(m.endOffset), AppendProducerSnapshot(nil, m.snapshotEntries()), false); err != nil {
 		return fmt.Errorf("write producer snapshot: %w", err)
 	}
 	m.lastSnapshotOffset = m.endOffset
@@ -230,16 +229,10 @@ func (m *ProducerStateManager) RemoveStraySnapshots(segmentBaseOffsets []int64) 
 	})
 }
 
-// TruncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside
-// that range. Then, unless the state already ends at logEndOffset, it loads the newest remaining snapshot that can be
-// read. The caller must replay the log from EndOffset.
-func (m *ProducerStateManager) TruncateAndReload(logStartOffset, logEndOffset, nowMs int64) error {
-	return m.truncateAndReloadBelow(logStartOffset, logEndOffset, math.MaxInt64, nowMs)
-}
-
-// truncateAndReloadBelow is like TruncateAndReload, but loads only a snapshot whose offset is less than the argument
-// below. Newer snapshots within the log's range are skipped but not deleted.
-func (m *ProducerStateManager) truncateAndReloadBelow(logStartOffset, logEndOffset, below, nowMs int64) error {
+// truncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside
+// that range. Then, unless the state already ends at logEndOffset, it loads the newest snapshot that can be read and whose
+// offset is less than below. The caller must replay the log from EndOffset.
+func (m *ProducerStateManager) truncateAndReload(logStartOffset, logEndOffset, below, nowMs int64) error {
 	err := m.removeSnapshots(func(offset int64) bool { return offset > logEndOffset || offset <= logStartOffset })
 	if err != nil {
 		return err

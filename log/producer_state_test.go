@@ -117,14 +117,14 @@ func TestProducerStateFollowsModel(t *testing.T) {
 func (r *producerReplay) reload(t *testing.T) {
 	t.Helper()
 	old := r.manager
-	if err := old.TakeSnapshot(true); err != nil {
+	if err := old.TakeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
 	m := NewProducerStateManager(old.partition, old.dir, old.fs, old.config, old.logger)
 	if err := m.ListSnapshots(); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.TruncateAndReload(0, r.end, 0); err != nil {
+	if err := m.truncateAndReload(0, r.end, math.MaxInt64, 0); err != nil {
 		t.Fatal(err)
 	}
 	if m.EndOffset() != r.end || !slices.Equal(m.ActiveProducers(), old.ActiveProducers()) {
@@ -227,7 +227,7 @@ func TestUnreadableSnapshotsGiveWayToOlderOnes(t *testing.T) {
 	if err := m.ListSnapshots(); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.TruncateAndReload(5, 40, 1); err != nil {
+	if err := m.truncateAndReload(5, 40, math.MaxInt64, 1); err != nil {
 		t.Fatal(err)
 	}
 	if m.EndOffset() != 10 || m.ProducerCount() != 1 {

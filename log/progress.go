@@ -1,9 +1,9 @@
 package log
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
-	"iter"
 	"math"
 	"os"
 	"path/filepath"
@@ -18,15 +18,15 @@ const progressName = ".barnabas-progress"
 
 // progressFile records how far each log has been written, one to four times a second and without syncing. Each such
 // record is called a progress note. If the broker is killed, the page cache survives, so everything written before a note is
-// complete and the next start need not check it. If the machine reboots, the page cache is lost and the notes are
-// worthless. The file therefore begins with the kernel's boot id. If the id has changed, recovery trusts only the recovery
-// point.
+// complete and the next start need not check it. If the machine reboots or the file system is mounted again, the page cache is
+// lost and the notes are worthless. The file therefore begins with the ids of the boot and the mount. If one has changed,
+// recovery trusts only the recovery point.
 //
 // After a failed sync the page cache cannot be trusted either: the kernel drops pages that it could not write, or keeps them
 // and never writes them. In that case the magic at the start of the file is replaced with progressFailed, and the next start
 // checks everything above the recovery points and writes it again.
 //
-// The file is append-only. It has a header with the magic and the boot id, followed by records:
+// The file is append-only. It has a header with the magic and the two ids, followed by records:
 //
 //	0 CRC-32C   4   checksum of the note
 //	4 length    2   size of the note in bytes
@@ -34,9 +34,10 @@ const progressName = ".barnabas-progress"
 //
 // An incomplete record marks the end of the file. If a log has several records, the last one is used.
 type progressFile struct {
-	fs     FS
-	path   string
-	bootID string
+	fs      FS
+	path    string
+	bootID  string
+	mountID string
 
 	mu     sync.Mutex
 	file   File
@@ -172,7 +173,11 @@ func parseProgressNote(b []byte) (n progressNote, ok bool) {
 	return n, !r.bad && partition >= 0 && partition <= math.MaxInt32
 }
 
-// read returns the newest note of each log, or nil if the notes were written before the last reboot. failed reports that
+func (p *progressFile) header() []byte {
+	return []byte(progressMagic + p.bootID + " " + p.mountID + "\n")
+}
+
+// read returns the newest note of each log, or nil if the notes are from an earlier boot or mount. failed reports that
 // the directory failed during this boot, so that the page cache cannot be trusted.
 func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, failed bool, err error) {
 	b, err := readFile(p.fs, p.path, progressMaxSize)
@@ -182,12 +187,12 @@ func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, f
 	if err != nil {
 		return nil, false, err
 	}
-	header := progressMagic + p.bootID + "\n"
-	if p.bootID == "" || len(b) < len(header) || string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {
+	if p.bootID == "" || !bytes.HasPrefix(b[min(len(b), len(progressMagic)):], []byte(p.bootID)) {
 		return nil, false, nil
 	}
-	if string(b[:len(progressMagic)]) != progressMagic {
-		return nil, true, nil
+	header := p.header()
+	if !bytes.HasPrefix(b, header) {
+		return nil, !bytes.HasPrefix(b, []byte(progressMagic)), nil
 	}
 	notes = make(map[protocol.TopicPartition]progressNote)
 	for b = b[len(header):]; len(b) >= 6; {
@@ -222,11 +227,17 @@ func (p *progressFile) fail() {
 	}
 }
 
-// recovered allows notes again after a failure, when all logs have been checked.
-func (p *progressFile) recovered() {
+// restart replaces the notes of an earlier process, and a mark of failure, when all logs have been checked and synced. An old
+// note can describe batches that recovery has removed, and would be taken for a note about the next ones. If the new file
+// cannot be written, the old one is removed, and the next start trusts no log above its recovery point.
+func (p *progressFile) restart(logs []*Log) error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.failed = false
+	p.mu.Unlock()
+	if err := p.rewrite(logs); err != nil {
+		return p.close(true)
+	}
+	return nil
 }
 
 // keep stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
@@ -278,7 +289,7 @@ func (p *progressFile) appendLocked() error {
 }
 
 // rewrite replaces the file with a new one that contains only the current notes of the given logs.
-func (p *progressFile) rewrite(logs iter.Seq[*Log]) error {
+func (p *progressFile) rewrite(logs []*Log) error {
 	if p.bootID == "" {
 		return nil
 	}
@@ -288,7 +299,7 @@ func (p *progressFile) rewrite(logs iter.Seq[*Log]) error {
 		return nil
 	}
 	p.buf = p.buf[:0]
-	for l := range logs {
+	for _, l := range logs {
 		if l.truncating.Load() || l.failure.Load() != nil {
 			continue // a log without a note is not trusted
 		}
@@ -299,7 +310,7 @@ func (p *progressFile) rewrite(logs iter.Seq[*Log]) error {
 }
 
 func (p *progressFile) rewriteLocked(records []byte) error {
-	b := slices.Concat([]byte(progressMagic+p.bootID+"\n"), p.kept, records)
+	b := slices.Concat(p.header(), p.kept, records)
 	f, err := p.fs.OpenFile(p.path+".tmp", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
@@ -351,15 +362,6 @@ func (p *progressFile) forget(l *Log) error {
 		return p.removeLocked()
 	}
 	return err
-}
-
-// forgetAll drops the notes of an earlier process. It removes the file if an empty one cannot be written. It is called
-// before the logs are loaded, and leaves the file closed, so that the first note still begins a new one.
-func (p *progressFile) forgetAll() error {
-	p.mu.Lock()
-	err := p.rewriteLocked(nil)
-	p.mu.Unlock()
-	return p.close(err != nil)
 }
 
 func (p *progressFile) removeLocked() error {

@@ -33,7 +33,7 @@ type segmentRecovery struct {
 	markers bool // the scanned batches include transaction markers
 
 	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it. If
-	// rewrite is set, valid batches are therefore written again and synced.
+	// rewrite is set, valid batches are therefore written again.
 	rewrite bool
 
 	buf []byte // a whole batch
@@ -86,18 +86,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 		if err := o.file.f.Truncate(end); err != nil {
 			return 0, 0, err
 		}
-		// Sync the truncation. Otherwise a power cut could bring the removed bytes back, after or mixed with newly
-		// appended ones. A batch with an old first sector and a new second sector could then look valid, because the
-		// checksum does not cover the base offset.
-		if err := syncFile(o.file.f); err != nil {
-			return 0, 0, err
-		}
 		s.size.Store(end)
-	}
-	if r.rewrite {
-		if err := syncFile(o.file.f); err != nil {
-			return 0, 0, err
-		}
 	}
 	if end == 0 {
 		s.firstTimestamp = timestampUnknown
@@ -326,36 +315,17 @@ func offsetsError(path string, h *batchHeader, but string, offset int64) error {
 func (l *Log) epochsInBatches(segments segmentList) (*LeaderEpochCache, error) {
 	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // makes the next flush overwrite the damaged file
 	for _, s := range segments {
-		var corrupt *CorruptBatchError
-		if err := l.epochsInSegment(s, epochs); errors.As(err, &corrupt) {
+		err := l.scanSegment(s, 0, func(scan *batchScanner) error {
+			epochs.found(scan.header.epoch, scan.header.baseOffset)
+			return nil
+		})
+		if errors.As(err, new(*CorruptBatchError)) {
 			l.manager.opts.Logger.Warn("Found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
 		} else if err != nil {
 			return nil, err
 		}
 	}
 	return epochs, nil
-}
-
-func (l *Log) epochsInSegment(s *segment, epochs *LeaderEpochCache) error {
-	size := s.size.Load()
-	if size == 0 {
-		return nil
-	}
-	o, err := l.acquire(s, false)
-	if err != nil {
-		return err
-	}
-	defer o.file.release()
-	scan := l.manager.longScanners.Get().(*batchScanner)
-	defer l.manager.longScanners.Put(scan)
-	scan.reset(o.file.f, o.path, 0, size)
-	for {
-		ok, err := scan.scan()
-		if err != nil || !ok {
-			return err
-		}
-		epochs.found(scan.header.epoch, scan.header.baseOffset)
-	}
 }
 
 // endOfSegment returns the offset after the last batch of a segment that was closed cleanly, with the help of its index. A
@@ -398,63 +368,30 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 // replayProducers applies the batches between two offsets to the producers' state, as when they were appended. It also
 // adds the aborted transactions that the transaction indexes lack.
 func (l *Log) replayProducers(p *ProducerStateManager, segments segmentList, from, end int64) error {
-	if from >= end {
-		return nil
-	}
-	for i := max(0, segments.floor(from)); i < len(segments) && segments[i].baseOffset < end; i++ {
-		if err := l.replaySegment(p, segments[i], from, end); err != nil {
-			return err
+	const largestControlBatch = 1 << 20 // a marker takes 78 bytes
+	var index missingTxnAppender
+	var buf []byte
+	return l.scanRange(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
+		if scan.header.magic < 2 || !scan.batch.HasProducerID() {
+			return nil
 		}
-	}
-	return nil
-}
-
-func (l *Log) replaySegment(p *ProducerStateManager, s *segment, from, end int64) error {
-	if s.size.Load() == 0 {
-		return nil
-	}
-	o, err := l.acquire(s, false)
-	if err != nil {
-		return err
-	}
-	defer o.file.release()
-	scan := l.manager.longScanners.Get().(*batchScanner)
-	defer l.manager.longScanners.Put(scan)
-	if err := o.walkFrom(scan, max(from, s.baseOffset), s.size.Load()); err != nil {
-		return err
-	}
-	index := &missingTxnAppender{to: txnAppender{l, s}}
-	var control []byte
-	for {
-		ok, err := scan.scan()
-		if err != nil || !ok || scan.header.baseOffset >= end {
-			return err
+		if index.to.segment != s {
+			index = missingTxnAppender{to: txnAppender{l, s}}
 		}
-		if scan.header.magic < 2 || !scan.batch.HasProducerID() || scan.header.lastOffset < from {
-			continue
-		}
-		var b []byte
+		var control []byte
 		if scan.batch.IsControl() {
-			if b, err = controlBatch(o, scan, &control); err != nil {
+			if scan.header.size > largestControlBatch {
+				return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: protocol.ErrBatchLength}
+			}
+			if control, err = scan.bytes(&buf); err != nil {
 				return err
 			}
 		}
-		if _, _, err := p.Prepare(OriginReplication, &scan.batch, b); err != nil {
-			return &CorruptBatchError{Path: o.path, Pos: scan.header.pos, Err: err}
+		if _, _, err := p.Prepare(OriginReplication, &scan.batch, control); err != nil {
+			return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: err}
 		}
-		if err := p.Commit(scan.header.lastOffset+1, index); err != nil {
-			return err
-		}
-	}
-}
-
-// controlBatch returns the bytes of the control batch at the scanner's current position.
-func controlBatch(o *openSegment, scan *batchScanner, buf *[]byte) ([]byte, error) {
-	const largest = 1 << 20 // a marker takes 78 bytes
-	if scan.header.size > largest {
-		return nil, &CorruptBatchError{Path: o.path, Pos: scan.header.pos, Err: protocol.ErrBatchLength}
-	}
-	return scan.bytes(buf)
+		return p.Commit(scan.header.lastOffset+1, &index)
+	})
 }
 
 // missingTxnAppender appends aborted transactions to a transaction index, skipping those that it already contains.

@@ -7,14 +7,18 @@ import (
 
 // DeleteOldSegments deletes the segments that lie entirely below the log start offset. If cleanup.policy includes delete,
 // it also deletes those that exceed retention.bytes or retention.ms. It never deletes records at or above the high
-// watermark. It returns the number of segments deleted.
+// watermark. It returns the number of segments deleted, when no crash can bring them back.
 func (l *Log) DeleteOldSegments() (int, error) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.Err(); err != nil {
-		return 0, err
-	}
+	start := l.LogStartOffset()
 	n, err := l.deleteOldSegmentsLocked()
+	l.mu.Unlock()
+	if err == nil && n > 0 {
+		err = l.retryIfFull(l.flushTo((*l.segments.Load())[0].baseOffset))
+	}
+	if now, needed := logStartOf(l); err == nil && needed && now > start { // a segment could not be renamed
+		err = l.retryIfFull(l.location.Load().dir.logStarts.flush())
+	}
 	if err != nil {
 		return n, l.fail("delete segments", err)
 	}
@@ -28,6 +32,9 @@ func (l *Log) isEmpty() bool {
 }
 
 func (l *Log) deleteOldSegmentsLocked() (int, error) {
+	if err := l.Err(); err != nil {
+		return 0, err
+	}
 	cfg := l.config.Load()
 	start := l.logStartOffset.Load()
 	deleted, err := l.deleteWhileLocked("log start offset breach", func(s *segment, next int64, last bool) (bool, error) {
@@ -99,7 +106,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 		segments = *l.segments.Load()
 	}
 	// Raise the log start offset first, so that a reader either finds its segment or sees that its offset is out of range.
-	if _, err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
+	if err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
 		return 0, err
 	}
 	return l.deleteOldestLocked(segments, n, producers, reason)
@@ -110,7 +117,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 // has no room for new names, this segment and those after it stay until a later try.
 func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *ProducerStateManager, reason string) (int, error) {
 	for i := range n {
-		err := insist(func() error { return l.deleteSegmentLocked(segments[i], producers, reason) })
+		err := retryOnShortage(func() error { return l.deleteSegmentLocked(segments[i], producers, reason) })
 		if err == nil {
 			continue
 		}

@@ -87,8 +87,8 @@ func (l *Log) firstTimestampLocked(s *segment) (int64, error) {
 	return s.firstTimestamp, nil
 }
 
-// rollLocked closes the active segment and begins another one, for batches from firstOffset to lastOffset. The closed
-// segment is synced in the background.
+// rollLocked closes the active segment and begins another one, for batches from firstOffset to lastOffset. A roll is
+// part of an append, so it does not wait for the disk: the closed segment and the snapshot are flushed in the background.
 func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*segment, error) {
 	segments := *l.segments.Load()
 	active := segments.active()
@@ -114,25 +114,15 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 		return nil, err
 	}
 	l.setSegmentsLocked(append(slices.Clip(segments), s))
-	// After a truncation into the middle of a batch, the new segment can begin below the recovery point. After a restart the
-	// broker would assume that the directory entry of such a segment is already durable, so sync it now.
-	if base < l.logEndOffset.Load() {
-		if err := l.fs().SyncDir(l.Dir()); err != nil {
-			return nil, err
-		}
-	}
 
 	// Take a snapshot at the base of each segment, so that recovery never needs to replay older segments.
 	producers.SetEndOffset(base)
-	if err := l.takeSnapshotLocked(producers, false); err != nil {
+	if err := l.takeSnapshotLocked(producers); err != nil {
 		return nil, err
 	}
 	l.snapshotBytes = 0
 	if l.highWatermark.Load() > l.logEndOffset.Load() {
 		l.setHighWatermarkLocked(l.logEndOffset.Load())
-	}
-	if !l.listed.Load() {
-		l.location.Load().dir.rolledUnlisted.Store(true)
 	}
 	l.location.Load().dir.flusher.flushTo(l, base)
 	l.manager.opts.Logger.Info("Rolled new log segment", "partition", l.partition, "offset", base)

@@ -23,14 +23,13 @@ func TestSnapshotOfLostBatchesStaysRemovedAfterPowerCut(t *testing.T) {
 	size := l.Size()
 	for _, batch := range [][]byte{transactionalBatch(t, 0, 7, 0), transactionalBatch(t, 0, 7, 1)} {
 		mustAppend(t, l, batch)
-		if err := l.producers.TakeSnapshot(true); err != nil {
+		if err := l.producers.TakeSnapshot(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	fsys.SyncDir(l.Dir())
+	fsys.disk.SyncAll(l.Dir())
 	kill(m)
-	segment := fsys.names[l.segments.Load().active().path(l.Dir(), logSuffix)]
-	segment.data = segment.data[:size]
+	fsys.damage(t, l.segments.Load().active().path(l.Dir(), logSuffix), func(b []byte) []byte { return b[:size] })
 
 	r := rand.New(rand.NewPCG(1, 1))
 	fsys = fsys.cutPower(r)

@@ -191,7 +191,7 @@ func TestTransactionIndex(t *testing.T) {
 	if all, err := x.All(); err != nil || len(all) != 0 {
 		t.Fatalf("without a file: %v, %v", all, err)
 	}
-	if err := errors.Join(x.TruncateTo(0), x.Reset(), x.Flush(), x.SanityCheck(0)); err != nil {
+	if err := errors.Join(x.TruncateTo(0), x.Reset(), x.SanityCheck(0)); err != nil {
 		t.Fatalf("without a file: %v", err)
 	}
 	if _, err := os.Stat(path); err == nil {

@@ -90,14 +90,13 @@ func (l *Log) truncateLocked(offset int64) error {
 		return err
 	}
 	keep := segments.floor(offset) + 1
-	cut := &truncation{log: l, offset: offset, producers: producers, removed: segments[keep:], kept: segments[keep-1]}
+	cut := &truncation{log: l, offset: offset, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	// The segment that is cut must be synced again, as a whole.
-	if err := l.distrust(cut.kept.baseOffset); err != nil {
+	if err := l.invalidateAbove(cut.kept.baseOffset); err != nil {
 		return err
 	}
-	l.cutAt = offset
 	if cut.size, err = l.positionOf(cut.kept, offset, cut.kept.size.Load(), -1); err != nil {
 		return err
 	}
@@ -116,6 +115,17 @@ func (l *Log) truncateLocked(offset int64) error {
 }
 
 // truncation holds the state for the steps that remain after the log end offset has been lowered in memory.
+//
+// A truncation gives offsets a new meaning, so every file that names a removed offset must be void before the next append:
+//
+//  1. What calls the removed part complete is voided: the progress note, the journal records and the recovery point. From
+//     here on, a start checks the segment that is cut.
+//  2. Readers see the new end.
+//  3. The log start offset is lowered, if it lies above the new end.
+//  4. Later segments and producer snapshots are removed, and the segment is cut.
+//  5. The log is flushed.
+//
+// A crash in steps 1 to 4 leaves a log without holes that is at least as long as it should be. The follower truncates it again.
 type truncation struct {
 	log       *Log
 	offset    int64
@@ -123,7 +133,7 @@ type truncation struct {
 	removed   segmentList // segments whose files have yet to be deleted
 	kept      *segment    // the last segment that remains
 	size      int64       // the new size of that segment
-	unsynced  bool        // files were removed, and the directory is not synced yet
+	committed bool        // records below the high watermark are removed
 }
 
 // finish brings the files and all state in line with the log's end. It can be called again if it failed.
@@ -137,21 +147,14 @@ func (t *truncation) finish() error {
 		if err := l.deleteSegmentLocked(t.removed[n-1], t.producers, "log truncation"); err != nil {
 			return err
 		}
-		t.removed, t.unsynced = t.removed[:n-1], true
+		t.removed = t.removed[:n-1]
 	}
-	// Durably remove the snapshots above the truncation offset. If a power cut brought one back, it would appear to
-	// describe the new batches at the same offsets.
-	if newest, ok := t.producers.LatestSnapshot(); ok && newest > t.offset {
-		t.unsynced = true
-		if err := t.producers.RemoveSnapshotsAfter(t.offset); err != nil {
-			return err
-		}
+	if err := t.producers.RemoveSnapshotsAfter(t.offset); err != nil {
+		return err
 	}
-	if t.unsynced {
-		if err := l.fs().SyncDir(l.Dir()); err != nil {
-			return err
-		}
-		t.unsynced = false
+	// The later segments must be gone for good before this one is cut, or a power cut could leave a hole before them.
+	if err := l.syncNames(); err != nil {
+		return err
 	}
 	if err := l.cutSegmentLocked(t.kept, t.offset, t.size); err != nil {
 		return err
@@ -168,18 +171,32 @@ func (t *truncation) finish() error {
 	if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {
 		return err
 	}
-	if err := l.takeSnapshotLocked(t.producers, false); err != nil {
+	if err := l.takeSnapshotLocked(t.producers); err != nil {
 		return err
 	}
 	l.setHighWatermarkLocked(l.highWatermark.Load())
+	if err := l.commitTruncationLocked(t.committed); err != nil {
+		return err
+	}
 	l.manager.opts.Logger.Info("Truncated log", "partition", l.partition, "offset", t.offset)
 	return nil
 }
 
-// distrust invalidates everything on disk that marks the log above offset as synced or complete: the progress note, the
+// commitTruncationLocked is the last step of a truncation. Until it is done, a power cut could bring removed bytes back. They
+// must not mix with new batches: a batch with an old first sector and a new second one can look valid, because the checksum
+// does not cover the base offset. committed says that the truncation has lowered the high watermark.
+func (l *Log) commitTruncationLocked(committed bool) error {
+	err := l.retryIfFull(l.flushLocked(l.recoveryPoint.Load()))
+	if err == nil && committed {
+		err = l.retryIfFull(l.location.Load().dir.highWatermarks.write())
+	}
+	return err
+}
+
+// invalidateAbove invalidates everything on disk that marks the log above offset as synced or complete: the progress note, the
 // journal records and the recovery point. It must be called before that part is truncated and overwritten. Otherwise
 // recovery after a crash would trust the new batches without checking them.
-func (l *Log) distrust(offset int64) error {
+func (l *Log) invalidateAbove(offset int64) error {
 	dir := l.location.Load().dir
 	if err := dir.progress.forget(l); err != nil {
 		return err
@@ -187,16 +204,14 @@ func (l *Log) distrust(offset int64) error {
 	if err := l.leaveJournalLocked(); err != nil {
 		return err
 	}
-	l.nameChanges.Add(1)
 	gapsBelow, recoveryPoint := l.gapsBelow.Load(), l.recoveryPoint.Load()
 	l.gapsBelow.Store(min(gapsBelow, offset))
 	l.recoveryPoint.Store(min(recoveryPoint, offset))
-	if offset < recoveryPoint && !l.IsFuture() {
-		if err := l.manager.checkpointRecoveryPoints(dir); err != nil {
+	if offset < max(recoveryPoint, gapsBelow) {
+		if err := dir.recoveryPoints.write(); err != nil {
 			// Nothing has been truncated yet. Restore the old values, so that a retry writes the checkpoint again.
 			l.gapsBelow.Store(gapsBelow)
 			l.recoveryPoint.Store(recoveryPoint)
-			dir.recoveryPointsChanged.Store(true)
 			return err
 		}
 	}
@@ -213,19 +228,9 @@ func (l *Log) lowerStartLocked(offset int64) error {
 		return nil
 	}
 	l.logStartOffset.Store(max(offset, (*l.segments.Load())[0].baseOffset))
-	if l.IsFuture() {
-		return nil
-	}
-	dir.checkpointMu.Lock() // waits for a checkpoint write in progress, which may have the old offset
-	written, err := dir.logStarts.Read()
-	dir.checkpointMu.Unlock()
-	if err == nil && written[l.partition] <= offset {
-		return nil // the usual case, in which the truncation needs no free disk space
-	}
-	err = l.manager.writeCheckpoint(dir, dir.logStarts, logStartOf)
+	err := dir.logStarts.write()
 	if err != nil {
 		l.logStartOffset.Store(start) // so that the next try writes it
-		dir.logStartsChanged.Store(true)
 	}
 	return err
 }
@@ -235,11 +240,10 @@ func (l *Log) lowerStartLocked(offset int64) error {
 func (l *Log) leaveJournalLocked() error {
 	l.durableIn = nil
 	journal := l.location.Load().dir.journal
-	// Compare with the log end offset, because the durable offset omits what an earlier process wrote to the journal.
 	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.has(l) {
 		segments := *l.segments.Load()
 		for _, s := range segments[max(0, segments.floor(synced)):] {
-			if err := l.syncSegment(s, false); err != nil {
+			if err := l.syncSegment(s); err != nil {
 				return err
 			}
 		}
@@ -265,19 +269,11 @@ func (l *Log) cutSegmentLocked(s *segment, offset, pos int64) error {
 	if err := o.file.f.Truncate(pos); err != nil {
 		return err
 	}
-	// Sync, so that a power cut cannot bring the truncated bytes back after newly appended batches.
-	if err := syncFile(o.file.f); err != nil {
-		// This sync bypasses syncMu, because mu is held. The kernel reports a write error to only one sync, so a
-		// concurrent sync may wrongly succeed. Make sure that its result is not used.
-		s.syncFailed.Store(true)
-		l.truncations.Add(1)
-		return err
-	}
 	s.bytesSinceIndex = 0
 	if pos == 0 {
 		s.firstTimestamp, s.created = timestampUnknown, l.manager.nowMs()
 	}
-	if err := l.rescanMaxTimestampLocked(s, x, o, pos); err != nil {
+	if err := l.rescanMaxTimestampLocked(s, x, o); err != nil {
 		return err
 	}
 	// The positions cached with the open segment are wrong now. Closing it drops them.
@@ -308,26 +304,18 @@ func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 
 // rescanMaxTimestampLocked recomputes the largest timestamp after a truncation. It is either the timestamp of the newest
 // time index entry or that of a later batch.
-func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegment, size int64) error {
+func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegment) error {
 	largest, at := x.lastTime.key, s.baseOffset+int64(x.lastTime.value)
 	e, _, err := x.offsets.lookup(int64(x.lastTime.value), false)
 	if err != nil {
 		return err
 	}
-	scan := l.manager.scanner()
-	defer l.manager.scanners.Put(scan)
-	scan.reset(o.file.f, o.path, int64(e.value), size)
-	for {
-		ok, err := scan.scan()
-		if err != nil {
-			return err
-		}
-		if !ok {
-			break
-		}
-		if scan.header.maxTime > largest {
-			largest, at = scan.header.maxTime, scan.header.lastOffset
-		}
+	later, laterAt, err := o.largestTimestampFrom(int64(e.value))
+	if err != nil {
+		return err
+	}
+	if later > largest {
+		largest, at = later, laterAt
 	}
 	s.maxTimestamp.Store(largest)
 	s.maxTimestampOffset = at
@@ -370,10 +358,10 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
-	if err := l.distrust(offset); err != nil {
+	if err := l.invalidateAbove(offset); err != nil {
 		return err
 	}
-	segments := *l.segments.Load()
+	segments, committed := *l.segments.Load(), offset < l.HighWatermark()
 	// Increment now, even if the remaining steps run later, so that a flush in progress does not record its offsets as
 	// synced.
 	l.truncations.Add(1)
@@ -391,10 +379,6 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := producers.TruncateFullyAndStartAt(offset); err != nil {
 			return err
 		}
-		// Sync, so that a power cut cannot bring the old segments back after new batches have been appended.
-		if err := l.fs().SyncDir(l.Dir()); err != nil {
-			return err
-		}
 		l.endVersion.Add(1)
 		l.segments.Store(&segmentList{s})
 		l.logEndOffset.Store(offset)
@@ -406,54 +390,71 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		epochs.Clear()
 		l.highWatermark.Store(offset)
 		l.updateFirstUnstableLocked()
-		return nil
+		return l.commitTruncationLocked(committed)
 	})
 }
 
-// DeleteRecordsTo raises the log start offset to offset, or to the high watermark if
-// offset is -1, and removes the segments wholly below it in the background. It returns
-// the log start offset. While another log is replacing this one, the error is [ErrStaleLeaderEpoch].
+// DeleteRecordsTo is [Log.RaiseLogStartOffset] for a client's request. An offset of -1 means the high watermark. It returns
+// the log start offset.
 func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
+	if offset == -1 {
+		offset = l.HighWatermark()
+	}
+	_, err := l.RaiseLogStartOffset(offset)
+	return l.LogStartOffset(), err
+}
+
+// RaiseLogStartOffset raises the log start offset as [RaiseLogStartOffsets] does, and reports whether it has changed.
+func (l *Log) RaiseLogStartOffset(offset int64) (bool, error) {
+	before, change := l.LogStartOffset(), []StartChange{{Log: l, Offset: offset}}
+	RaiseLogStartOffsets(change)
+	return l.LogStartOffset() > before, change[0].Err
+}
+
+// StartChange is a new log start offset for [RaiseLogStartOffsets], which sets Err.
+type StartChange struct {
+	Log    *Log
+	Offset int64 // at most the high watermark
+	Err    error // [ErrStaleLeaderEpoch] while another log is replacing this one
+}
+
+// RaiseLogStartOffsets raises the start offsets of logs, and returns when they are on the disk. The logs of a data directory
+// share one write of its checkpoint. The segments that lie wholly below the offsets are removed in the background.
+//
+// If the disk is too full for the checkpoint, the change has an error but takes effect, so that retention can make room.
+func RaiseLogStartOffsets(changes []StartChange) {
+	for i := range changes {
+		changes[i].Err = changes[i].Log.raiseLogStart(changes[i].Offset)
+	}
+	for i := range changes {
+		if c := &changes[i]; c.Err == nil {
+			c.Err = c.Log.location.Load().dir.logStarts.flushOrFail()
+		}
+	}
+}
+
+func (l *Log) raiseLogStart(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.successor != nil { // the replacing log may already have copied the log start offset
-		return l.logStartOffset.Load(), ErrStaleLeaderEpoch
+		return ErrStaleLeaderEpoch
 	}
-	highWatermark := l.highWatermark.Load()
-	if offset == -1 {
-		offset = highWatermark
+	if highWatermark := l.highWatermark.Load(); offset < 0 || offset > highWatermark {
+		return &OffsetOutOfRangeError{Partition: l.partition, Asked: offset, LogStart: l.logStartOffset.Load(), End: highWatermark}
 	}
-	if offset < 0 || offset > highWatermark {
-		return l.logStartOffset.Load(), &OffsetOutOfRangeError{
-			Partition: l.partition, Asked: offset, LogStart: l.logStartOffset.Load(), End: highWatermark,
-		}
-	}
-	if _, err := l.raiseLogStartLocked(offset, "records deleted"); err != nil {
-		return l.logStartOffset.Load(), err
-	}
-	return l.logStartOffset.Load(), nil
+	return l.raiseLogStartLocked(offset, "records deleted")
 }
 
-// RaiseLogStartOffset raises a follower's log start offset to that of the leader. It reports whether anything changed.
-func (l *Log) RaiseLogStartOffset(offset int64) (bool, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if highWatermark := l.highWatermark.Load(); offset > highWatermark {
-		return false, &OffsetOutOfRangeError{Partition: l.partition, Asked: offset, LogStart: l.logStartOffset.Load(), End: highWatermark}
-	}
-	return l.raiseLogStartLocked(offset, "leader offset incremented")
-}
-
-func (l *Log) raiseLogStartLocked(offset int64, reason string) (bool, error) {
+func (l *Log) raiseLogStartLocked(offset int64, reason string) error {
 	if err := l.Err(); err != nil {
-		return false, err
+		return err
 	}
 	if offset <= l.logStartOffset.Load() {
-		return false, nil
+		return nil
 	}
 	epochs, err := l.epochCacheLocked()
 	if err != nil {
-		return false, err
+		return err
 	}
 	l.logStartOffset.Store(offset)
 	epochs.TruncateFromStart(offset)
@@ -461,9 +462,9 @@ func (l *Log) raiseLogStartLocked(offset int64, reason string) (bool, error) {
 		l.producers.OnLogStart(offset)
 		l.updateFirstUnstableLocked()
 	}
-	l.location.Load().dir.logStartsChanged.Store(true)
+	l.location.Load().dir.logStarts.changed.Store(true)
 	l.manager.opts.Logger.Info("Incremented log start offset", "partition", l.partition, "offset", offset, "reason", reason)
-	return true, nil
+	return nil
 }
 
 // removeIfExists removes a file that need not be there.

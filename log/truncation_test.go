@@ -169,6 +169,7 @@ func TestWriterIsAnsweredWhenATruncationHasToWait(t *testing.T) {
 		for range 2 {
 			m.RunIdleClose()
 		}
+		fsys.failIn = "/data/t-0"
 		fsys.failOpensAfter(1, 1<<30, syscall.EMFILE)
 		var told []error
 		l.WaitDurable(13, func(err error) { told = append(told, err) })

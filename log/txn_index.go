@@ -85,7 +85,7 @@ type TransactionIndex struct {
 	path       string
 	size       int64        // bytes of entries in the file; -1 until the file has been read
 	lastOffset int64        // LastOffset of the newest entry in the file, or -1
-	owed       []AbortedTxn // entries that are not in the file yet, see [TransactionIndex.owe]
+	pending    []AbortedTxn // entries that are not in the file yet, see [TransactionIndex.addPending]
 }
 
 // OpenTransactionIndex returns the index stored at path. It does no I/O, and the file need not exist.
@@ -110,16 +110,16 @@ func (x *TransactionIndex) SetPath(path string) {
 // each calls fn for the entries in order until it returns false.
 func (x *TransactionIndex) each(fn func(AbortedTxn) bool) error {
 	x.mu.Lock()
-	path, size, owed := x.path, x.size, x.owed
+	path, size, pending := x.path, x.size, x.pending
 	x.mu.Unlock()
 	last, goOn := int64(-1), true
 	err := x.eachInFile(path, size, func(t AbortedTxn) bool {
 		last, goOn = t.LastOffset, fn(t)
 		return goOn
 	})
-	for i := 0; err == nil && goOn && i < len(owed); i++ {
-		if owed[i].LastOffset > last { // skip entries that were written to the file since the copy above
-			goOn = fn(owed[i])
+	for i := 0; err == nil && goOn && i < len(pending); i++ {
+		if pending[i].LastOffset > last { // skip entries that were written to the file since the copy above
+			goOn = fn(pending[i])
 		}
 	}
 	return err
@@ -166,31 +166,31 @@ func (x *TransactionIndex) eachInFile(path string, size int64, fn func(AbortedTx
 
 // Append adds an aborted transaction. Its last offset must be higher than that of every existing entry.
 func (x *TransactionIndex) Append(t AbortedTxn) error {
-	if err := x.settle(); err != nil {
+	if err := x.flushPending(); err != nil {
 		return err
 	}
 	return x.write(t)
 }
 
-// owe adds an aborted transaction in memory only, because there is no disk space, memory or descriptor to write it.
+// addPending adds an aborted transaction in memory only, because there is no disk space, memory or descriptor to write it.
 // Its marker is in the log, so readers must be told of it. After a kill, the next start adds the missing entries from
 // the batches that follow its producer snapshot. So no snapshot may be taken above the marker until
-// [TransactionIndex.settle] has succeeded.
-func (x *TransactionIndex) owe(t AbortedTxn) {
+// [TransactionIndex.flushPending] has succeeded.
+func (x *TransactionIndex) addPending(t AbortedTxn) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.owed = append(x.owed, t)
+	x.pending = append(x.pending, t)
 }
 
-// settle writes the entries that owe has kept in memory. It writes one at a time, so that a failed write never leaves a
+// flushPending writes the entries that addPending has kept in memory. It writes one at a time, so that a failed write never leaves a
 // complete entry behind and the next write overwrites the partial one.
-func (x *TransactionIndex) settle() error {
-	for len(x.owed) > 0 {
-		if err := x.write(x.owed[0]); err != nil {
+func (x *TransactionIndex) flushPending() error {
+	for len(x.pending) > 0 {
+		if err := x.write(x.pending[0]); err != nil {
 			return err
 		}
 		x.mu.Lock()
-		x.owed = x.owed[1:]
+		x.pending = x.pending[1:]
 		x.mu.Unlock()
 	}
 	return nil
@@ -284,8 +284,8 @@ func (x *TransactionIndex) TruncateTo(offset int64) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for n := len(x.owed); n > 0 && x.owed[n-1].LastOffset >= offset; n-- {
-		x.owed = x.owed[: n-1 : n-1]
+	for n := len(x.pending); n > 0 && x.pending[n-1].LastOffset >= offset; n-- {
+		x.pending = x.pending[: n-1 : n-1]
 	}
 	return nil
 }
@@ -295,15 +295,15 @@ func (x *TransactionIndex) Reset() error {
 	if err := x.truncate(0, -1); err != nil {
 		return err
 	}
-	x.forgetOwed()
+	x.dropPending()
 	return nil
 }
 
-// forgetOwed drops the entries that [TransactionIndex.owe] has added.
-func (x *TransactionIndex) forgetOwed() {
+// dropPending drops the entries that [TransactionIndex.addPending] has added.
+func (x *TransactionIndex) dropPending() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.owed = nil
+	x.pending = nil
 }
 
 func (x *TransactionIndex) truncate(size, lastOffset int64) error {
@@ -331,19 +331,4 @@ func (x *TransactionIndex) SanityCheck(baseOffset int64) error {
 		return corrupt == nil
 	})
 	return errors.Join(err, corrupt)
-}
-
-// Flush makes the file durable, if there is one.
-func (x *TransactionIndex) Flush() error {
-	f, err := x.fs.OpenFile(x.Path(), os.O_RDWR, 0o644)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = errors.Join(syncFile(f), f.Close())
-	}
-	if err != nil {
-		return fmt.Errorf("flush transaction index: %w", err)
-	}
-	return nil
 }

@@ -232,7 +232,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 	for i := range int32(10) {
 		txns = append(txns, appendTxn(t, l, r, i))
 		if i >= 8 { // so a start need not read the batches before
-			if err := l.producers.TakeSnapshot(true); err != nil {
+			if err := l.producers.TakeSnapshot(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -242,9 +242,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 	}
 	m.RunCheckpoint()
 	kill(m)
-	index := first.names["/d/t-0/"+segmentName(0, TxnIndexSuffix)]
-	index.data = append(index.data, make([]byte, abortedTxnSize)...)
-	index.durable = slices.Clone(index.data)
+	first.damage(t, "/d/t-0/"+segmentName(0, TxnIndexSuffix), func(b []byte) []byte { return append(b, make([]byte, abortedTxnSize)...) })
 	for _, power := range []bool{false, true} {
 		for change, died := 1, true; died && !t.Failed(); change++ {
 			fsys, boot := first.cutPower(r), "2"

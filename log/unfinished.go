@@ -8,7 +8,7 @@ import (
 // Some operations change the log in several steps, and until the last step is done the log in memory and the log on the
 // disk differ: a truncation, the replacement of segments by compacted ones, the cleanup after a failed write. Each of them
 // keeps its remaining steps as a function that can be repeated. If disk space, memory or file descriptors are lacking for
-// longer than [insist] waits, the log goes out of service, and the remaining steps are run again every second until they
+// longer than [retryOnShortage] waits, the log goes out of service, and the remaining steps are run again every second until they
 // succeed. A restart would repair the log too, but a disk that was full for some seconds must not make a restart
 // necessary.
 //
@@ -40,7 +40,7 @@ func (u *unfinishedLogs) take() []*Log {
 // That function must be able to resume after an error. If the steps cannot be completed now, the log goes out of service
 // until a retry completes them.
 func (l *Log) finishLocked(op string, rest func() error) error {
-	err := insist(rest)
+	err := retryOnShortage(rest)
 	if !errors.As(err, new(*unfinishedError)) {
 		return err
 	}
@@ -63,13 +63,13 @@ func (l *Log) finish() {
 	if l.closed.Load() || dir.err() != nil || l.failure.Load() != nil && l.rest == nil {
 		return
 	}
-	if err := l.settleTxnsLocked(); err != nil {
+	if err := l.flushPendingTxnsLocked(); err != nil {
 		l.fail("write aborted transactions", err)
 	}
 	if l.rest != nil {
 		l.finishRestLocked(dir)
 	}
-	if l.owesTxns || l.rest != nil {
+	if l.hasPendingTxns || l.rest != nil {
 		dir.unfinished.add(l)
 	}
 }
@@ -103,31 +103,31 @@ func (d *dataDir) finishLogs() {
 	}
 }
 
-// oweTxnsLocked notes that a transaction index lacks entries, because of err.
-func (l *Log) oweTxnsLocked(err error) {
+// notePendingTxnsLocked notes that a transaction index lacks entries, because of err.
+func (l *Log) notePendingTxnsLocked(err error) {
 	dir := l.location.Load().dir
 	if isFull(err) {
 		dir.noteFull(err) // refuses appends, so that few entries accumulate in memory
 	}
-	if !l.owesTxns {
-		l.owesTxns = true
+	if !l.hasPendingTxns {
+		l.hasPendingTxns = true
 		dir.unfinished.add(l)
 	}
 }
 
-// settleTxnsLocked writes the transaction index entries that are so far only in memory.
-func (l *Log) settleTxnsLocked() error {
-	if !l.owesTxns {
+// flushPendingTxnsLocked writes the transaction index entries that are so far only in memory.
+func (l *Log) flushPendingTxnsLocked() error {
+	if !l.hasPendingTxns {
 		return nil
 	}
 	for _, s := range *l.segments.Load() {
 		if x := s.txnIndex.Load(); x != nil {
-			if err := x.settle(); err != nil {
+			if err := x.flushPending(); err != nil {
 				return err
 			}
 		}
 	}
-	l.owesTxns = false
+	l.hasPendingTxns = false
 	l.nameChanges.Add(1)
 	l.location.Load().dir.noteWritten()
 	return nil

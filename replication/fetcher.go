@@ -403,6 +403,7 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 		}
 		return nil
 	}
+	f.raiseLogStarts(response)
 	var misplaced []*followedPartition
 	for i := range response.Topics {
 		topic := &response.Topics[i]
@@ -430,6 +431,35 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 		f.manager.fetchers.transfer(f, p.Partition, p.leaderEpoch)
 	}
 	return nil
+}
+
+// raiseLogStarts follows the log start offsets of all partitions in a response with one write to the disk. It ignores
+// errors, because [Partition.appendFetched] does the same for each partition whose offset is still lower.
+func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
+	var changes []log.StartChange
+	for i := range response.Topics {
+		topic := &response.Topics[i]
+		key := followKey{name: topic.Topic}
+		if f.session.usesIDs {
+			key = followKey{id: topic.TopicID}
+		}
+		for j := range topic.Partitions {
+			answer := &topic.Partitions[j]
+			key.partition = answer.Partition
+			p := f.byKey[key]
+			if p == nil || p.compared >= 0 || answer.ErrorCode != 0 || answer.DivergingEpoch.EndOffset >= 0 {
+				continue
+			}
+			l, err := p.Log()
+			if err != nil {
+				continue
+			}
+			if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
+				changes = append(changes, log.StartChange{Log: l, Offset: start})
+			}
+		}
+	}
+	log.RaiseLogStartOffsets(changes)
 }
 
 // handlePartition processes the response for one partition. After an error the connection must be closed.

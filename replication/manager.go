@@ -244,6 +244,7 @@ func (m *Manager) Apply(commands []Command, settingsOf func(topic string) TopicS
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	m.settingsOf = settingsOf
+	m.createLogs(commands)
 	var errs []error
 	for first := 0; first < len(commands); {
 		end := first + 1
@@ -270,6 +271,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		}
 		errs[i] = err
 	}
+	m.createLogs(commands) // an earlier command may have deleted a topic of the same name
 	topic := m.hostedTopicFor(&commands[0])
 	var settings *TopicSettings
 	partitions := append([]*Partition(nil), topic.partitions...)
@@ -327,10 +329,42 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 	}
 	before := topic.partitions
 	m.publish(topic, partitions)
+	var deleted []protocol.TopicPartition
 	for _, i := range stopped {
 		m.stop(before[commands[i].Partition], &commands[i])
+		if commands[i].Action == StopAndDelete {
+			deleted = append(deleted, before[commands[i].Partition].TopicPartition)
+		}
+	}
+	if len(deleted) > 0 {
+		if err := m.opts.Logs.Delete(deleted...); err != nil {
+			m.opts.Logger.Error("cannot delete the logs of replicas", "topic", commands[0].Topic, "partitions", len(deleted), "err", err)
+		}
 	}
 	return errs
+}
+
+// createLogs creates the missing logs of new replicas together, so that they share their syncs. It ignores errors:
+// [Manager.openLog] tries each log again that is still missing, and reports why.
+func (m *Manager) createLogs(commands []Command) {
+	var logs []log.NewLog
+	var cfg *log.Config
+	for i := range commands {
+		c := &commands[i]
+		switch {
+		case c.Action != BecomeLeader && c.Action != BecomeFollower, c.Partition < 0, c.ControllerEpoch < m.controllerEpoch:
+		case m.opts.Logs.Get(c.TopicPartition) != nil, m.Get(c.Topic, c.Partition) != nil:
+		case isOld(c, m.opts.BrokerID) && m.opts.Logs.CheckAbsent(c.TopicPartition) != nil:
+		default:
+			if len(logs) == 0 || logs[len(logs)-1].Partition.Topic != c.Topic {
+				cfg = m.settingsOf(c.Topic).Log
+			}
+			logs = append(logs, log.NewLog{Partition: c.TopicPartition, TopicID: c.TopicID, Config: cfg})
+		}
+	}
+	if len(logs) > 0 {
+		m.opts.Logs.CreateAll(logs)
+	}
 }
 
 // hostedTopicFor returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
@@ -394,12 +428,6 @@ func (m *Manager) stop(p *Partition, c *Command) {
 	}
 	p.close(reason)
 	m.fetchers.follow(p)
-	if c.Action != StopAndDelete {
-		return
-	}
-	if err := m.opts.Logs.Delete(p.TopicPartition); err != nil {
-		m.opts.Logger.Error("cannot delete the log of a replica", "topic", p.Topic, "partition", p.Partition, "err", err)
-	}
 }
 
 // deleteUnhosted handles StopAndDelete for a partition that is not being served but may still have a log. That happens if

@@ -28,6 +28,8 @@ var allowed = map[string][]string{
 	"zkstore":     {"metadata", "acl", "protocol"},
 	"broker":      {"broker", "replication", "log", "metadata", "auth", "acl", "protocol", "platform"},
 
+	"internal/crashfs": {},
+
 	"broker/network":                   {"internal/limit", "log", "auth", "protocol", "platform"}, // knows a Handler, never the broker
 	"internal/config":                  {"log", "metadata", "protocol"},
 	"broker/request":                   {"internal/clock", "broker/audit", "internal/config", "broker/quota", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
@@ -72,7 +74,7 @@ var allowed = map[string][]string{
 	"internal/backup":  {"internal/records", "internal/schema/serde", "metadata", "acl", "platform"},
 
 	"cmd":   {"internal", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
-	"tests": {"cmd", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
+	"tests": {"cmd", "internal/crashfs", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
 }
 
 // hidden are packages that only some rooms may know: which store runs is cmd's to know.

@@ -253,6 +253,14 @@ transactions: ## 200,000 transactions, a fifth of them aborted, while brokers ar
 exactly-once: ## Kafka Streams with exactly_once_v2 and groups that copy in transactions, killed at random for half an hour
 	$(EXACTLY_ONCE) -ledgers input,copies,counts -d 30m $(EXACTLY_ONCE_FLAGS)
 
+.PHONY: explore
+
+EXPLORE_FLAGS ?=
+
+explore: ## 100,000 random histories of package log, a fifth of them with its goroutines; EXPLORE_FLAGS="-explore.seed 7 -explore.count 1 -explore.trace" repeats one
+	go test -count=1 -timeout 10h -v ./log -run TestRandomHistoriesKeepAllPromises -explore.count 80000 $(EXPLORE_FLAGS)
+	./tests/explore.sh -explore.count 20000 $(EXPLORE_FLAGS)
+
 .PHONY: simulation
 
 SIMULATION_FLAGS ?=

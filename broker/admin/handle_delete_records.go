@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -34,7 +35,7 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 		for i, p := range topic.partitions {
 			out := &resp.Topics[t].Partitions[i]
 			out.Partition, out.LowWatermark = p.index, -1
-			d, err := h.deleteRecords(r, topic.name, p.index, p.value)
+			d, err := h.checkDeletion(r, topic.name, p.index, p.value)
 			if err != nil {
 				out.ErrorCode = request.ErrorCode(err)
 				continue
@@ -45,19 +46,20 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 	}
 	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
 	defer cancel()
-	h.awaitDeletions(ctx, deletions)
+	h.awaitDeletions(ctx, deleteRecords(deletions))
 	r.Reply(resp)
 }
 
-// recordDeletion is a partition whose leader has deleted the records below offset. Its followers may not have deleted them yet.
+// recordDeletion is a partition whose leader deletes the records below offset. Its followers may not have deleted them yet.
 type recordDeletion struct {
 	partition *replication.Partition
+	log       *log.Log
 	offset    int64
 	out       *kmsg.DeleteRecordsResponseTopicPartition
 }
 
-// deleteRecords deletes records of a partition that this broker leads.
-func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offset int64) (*recordDeletion, error) {
+// checkDeletion checks that records of a partition may be deleted, and that this broker leads it.
+func (h *Handlers) checkDeletion(r *network.Request, topic string, n int32, offset int64) (*recordDeletion, error) {
 	if !h.Authorize(r, acl.Delete, acl.Topic(topic)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
@@ -82,11 +84,26 @@ func (h *Handlers) deleteRecords(r *network.Request, topic string, n int32, offs
 	if offset == -1 {
 		offset = highWatermark
 	}
-	if _, err := l.DeleteRecordsTo(offset); err != nil {
-		return nil, err
+	return &recordDeletion{partition: partition, log: l, offset: offset}, nil
+}
+
+// deleteRecords raises the log start offsets together, so that they share one write to the disk. It answers the deletions
+// that fail, and returns the others.
+func deleteRecords(deletions []*recordDeletion) (done []*recordDeletion) {
+	changes := make([]log.StartChange, len(deletions))
+	for i, d := range deletions {
+		changes[i] = log.StartChange{Log: d.log, Offset: d.offset}
 	}
-	partition.Wake() // waiting consumers may be below the new log start offset, and followers have to delete the records too
-	return &recordDeletion{partition: partition, offset: offset}, nil
+	log.RaiseLogStartOffsets(changes)
+	for i, d := range deletions {
+		d.partition.Wake() // waiting consumers may be below the new log start offset, and followers have to delete the records too
+		if err := changes[i].Err; err != nil {
+			d.out.ErrorCode = request.ErrorCode(err)
+		} else {
+			done = append(done, d)
+		}
+	}
+	return done
 }
 
 // awaitDeletions waits for the followers and fills in the answers.

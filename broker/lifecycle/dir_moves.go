@@ -218,7 +218,8 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 			afterChunk(len(buf))
 			continue
 		}
-		if err := keepDurable(current, future); err != nil {
+		// The swap flushes the future log while appends wait, so most of it is flushed before.
+		if err := future.Flush(); err != nil {
 			return false, err
 		}
 		swapped, err := partition.Replace(func(taken func(*log.Log)) error {
@@ -237,23 +238,11 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 			_, err := logs.SwapFuture(tp, taken)
 			return err
 		})
-		if swapped {
-			logs.CheckpointSwapped(future)
-		}
 		if swapped || err != nil {
 			return swapped, err
 		}
 	}
 	return false, ctx.Err()
-}
-
-// keepDurable flushes the future log if it has fewer records synced to disk than the current log. Producers may already have
-// been told that those records are on disk, and that must still be true after the move.
-func keepDurable(current, future *log.Log) error {
-	if !future.IsLessDurableThan(current) {
-		return nil
-	}
-	return future.Flush()
 }
 
 // copyStep copies the next batches from the current log to the future log. It returns them, or an empty slice if the

@@ -47,8 +47,8 @@ var plantedBugs = []plantedBug{
 	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
 		"		if !BUG {\n			r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n		}\n"},
 	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
-	{"trusts the page cache after a power cut", "log/progress.go", `if p.bootID == "" || len(b) < len(header) || string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`,
-		`if p.bootID == "" || len(b) < len(header) || !BUG && string(b[len(progressMagic):len(header)]) != header[len(progressMagic):] {`},
+	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := readFile(p.fs, p.path, progressMaxSize)\n",
+		"	b, err := readFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n'); BUG && i > 0 && bytes.HasPrefix(b, []byte(progressMagic)) {\n		b = append(p.header(), b[i+1:]...)\n	}\n"},
 
 	{"elects a replica that is not in sync", "metadata/controller/partition_change.go", "return slices.Contains(b.isr, id) && b.mayLead(id)", "return (BUG || slices.Contains(b.isr, id)) && b.mayLead(id)"},
 	{"completes a reassignment before the target is in sync", "metadata/controller/partition_change.go", "len(replicas) == 0 || !containsAll(isr, replicas) {", "len(replicas) == 0 || !BUG && !containsAll(isr, replicas) {"},
@@ -78,7 +78,7 @@ var plantedBugs = []plantedBug{
 
 	// A disk that is full for seconds.
 	{"refuses records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
-	{"forgets aborted transactions on a full disk", "log/append.go", "		x.owe(t)\n", "		if !BUG {\n			x.owe(t)\n		}\n"},
+	{"forgets aborted transactions on a full disk", "log/append.go", "		x.addPending(t)\n", "		if !BUG {\n			x.addPending(t)\n		}\n"},
 
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||", "	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},

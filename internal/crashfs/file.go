@@ -1,0 +1,123 @@
+package crashfs
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"time"
+)
+
+// File is an open file. It is the same type as File of package log, which this package cannot import because the tests of
+// that package import this one.
+type File = interface {
+	io.ReaderAt
+	io.WriterAt
+	io.Closer
+	Truncate(size int64) error
+	Sync() error
+	Stat() (fs.FileInfo, error)
+	OS() *os.File
+}
+
+type file struct {
+	disk *Disk
+	node *node
+	name string
+}
+
+func (f *file) OS() *os.File { return nil }
+func (f *file) Close() error { return nil }
+
+func (f *file) ReadAt(p []byte, pos int64) (int, error) {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	if n := copy(p, f.node.data[min(pos, int64(len(f.node.data))):]); n < len(p) {
+		return n, io.EOF
+	}
+	return len(p), nil
+}
+
+func (f *file) WriteAt(p []byte, pos int64) (int, error) {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	if len(p) > 0 {
+		f.disk.write(f.node, pos, slices.Clone(p))
+	}
+	return len(p), nil
+}
+
+func (f *file) Truncate(size int64) error {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	if size != int64(len(f.node.data)) {
+		f.disk.write(f.node, size, nil)
+	}
+	return nil
+}
+
+func (f *file) Sync() error {
+	f.beginSync()(false)
+	return nil
+}
+
+// beginSync returns the function that ends a sync. The sync covers only what was written before it began. If drop is set,
+// the sync has failed as on Linux: those pages count as clean, and no later sync writes them.
+func (f *file) beginSync() (end func(drop bool)) {
+	d, n := f.disk, f.node
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	seq, metadata := d.seq, n.metadata
+	return func(drop bool) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if !drop {
+			d.syncData(n, seq, metadata)
+			return
+		}
+		n.dropped = true
+		n.writes = slices.DeleteFunc(slices.Clone(n.writes), func(w write) bool { return w.seq <= seq && w.data != nil })
+	}
+}
+
+// syncData makes the writes of a file up to the change seq durable.
+func (d *Disk) syncData(n *node, seq, metadata int) {
+	if last := len(n.writes) - 1; last >= 0 && n.writes[last].seq <= seq && !n.dropped {
+		n.syncedData, n.writes = slices.Clip(n.data), nil
+	}
+	for ; len(n.writes) > 0 && n.writes[0].seq <= seq; n.writes = n.writes[1:] {
+		n.syncedData = n.writes[0].apply(slices.Clip(n.syncedData))
+	}
+	d.committed[n.mount] = max(d.committed[n.mount], metadata)
+}
+
+func (f *file) Stat() (fs.FileInfo, error) {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	return f.node.info(f.name), nil
+}
+
+func (n *node) info(name string) fileInfo {
+	return fileInfo{path.Base(name), n.names != nil, int64(len(n.data)), n.modified}
+}
+
+type fileInfo struct {
+	name     string
+	isDir    bool
+	size     int64
+	modified int64
+}
+
+func (i fileInfo) Name() string       { return i.name }
+func (i fileInfo) Size() int64        { return i.size }
+func (i fileInfo) ModTime() time.Time { return time.Unix(0, i.modified) }
+func (i fileInfo) IsDir() bool        { return i.isDir }
+func (i fileInfo) Sys() any           { return nil }
+
+func (i fileInfo) Mode() fs.FileMode {
+	if i.isDir {
+		return fs.ModeDir | 0o755
+	}
+	return 0o644
+}
