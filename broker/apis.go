@@ -57,116 +57,118 @@ func right(op acl.Operation, resource acl.ResourceType) request.Right {
 
 func needs(n ...request.Right) []request.Right { return n }
 
+// The rights that the rows of apiTable name. They never change.
+var (
+	mayReadTopic              = right(acl.Read, acl.TopicResource)
+	mayWriteTopic             = right(acl.Write, acl.TopicResource)
+	mayCreateTopic            = right(acl.Create, acl.TopicResource)
+	mayDeleteTopic            = right(acl.Delete, acl.TopicResource)
+	mayAlterTopic             = right(acl.Alter, acl.TopicResource)
+	mayDescribeTopic          = right(acl.Describe, acl.TopicResource)
+	mayDescribeTopicConfigs   = right(acl.DescribeConfigs, acl.TopicResource)
+	mayAlterTopicConfigs      = right(acl.AlterConfigs, acl.TopicResource)
+	mayReadGroup              = right(acl.Read, acl.GroupResource)
+	mayDescribeGroup          = right(acl.Describe, acl.GroupResource)
+	mayDeleteGroup            = right(acl.Delete, acl.GroupResource)
+	mayDescribeGroupConfigs   = right(acl.DescribeConfigs, acl.GroupResource)
+	mayAlterGroupConfigs      = right(acl.AlterConfigs, acl.GroupResource)
+	mayActAsBroker            = right(acl.ClusterAction, acl.ClusterResource)
+	mayCreateCluster          = right(acl.Create, acl.ClusterResource)
+	mayDeleteCluster          = right(acl.Delete, acl.ClusterResource)
+	mayAlterCluster           = right(acl.Alter, acl.ClusterResource)
+	mayDescribeCluster        = right(acl.Describe, acl.ClusterResource)
+	mayDescribeClusterConfigs = right(acl.DescribeConfigs, acl.ClusterResource)
+	mayAlterClusterConfigs    = right(acl.AlterConfigs, acl.ClusterResource)
+	mayWriteIdempotently      = right(acl.IdempotentWrite, acl.ClusterResource)
+	mayWriteTxn               = right(acl.Write, acl.TransactionalIDResource)
+	mayDescribeTxn            = right(acl.Describe, acl.TransactionalIDResource)
+	mayCreateTokens           = right(acl.CreateTokens, acl.UserResource)
+	mayDescribeTokens         = right(acl.DescribeTokens, acl.UserResource)
+	mayDescribeToken          = right(acl.Describe, acl.DelegationTokenResource)
+)
+
 // apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4
 // supports, unless its row says otherwise.
 func apiTable() []api {
-	var (
-		readTopic       = right(acl.Read, acl.TopicResource)
-		writeTopic      = right(acl.Write, acl.TopicResource)
-		createTopic     = right(acl.Create, acl.TopicResource)
-		deleteTopic     = right(acl.Delete, acl.TopicResource)
-		alterTopic      = right(acl.Alter, acl.TopicResource)
-		describeTopic   = right(acl.Describe, acl.TopicResource)
-		topicConfigs    = right(acl.DescribeConfigs, acl.TopicResource)
-		alterTopicConf  = right(acl.AlterConfigs, acl.TopicResource)
-		readGroup       = right(acl.Read, acl.GroupResource)
-		describeGroup   = right(acl.Describe, acl.GroupResource)
-		deleteGroup     = right(acl.Delete, acl.GroupResource)
-		groupConfigs    = right(acl.DescribeConfigs, acl.GroupResource)
-		alterGroupConf  = right(acl.AlterConfigs, acl.GroupResource)
-		clusterAction   = right(acl.ClusterAction, acl.ClusterResource)
-		createCluster   = right(acl.Create, acl.ClusterResource)
-		deleteCluster   = right(acl.Delete, acl.ClusterResource)
-		alterCluster    = right(acl.Alter, acl.ClusterResource)
-		describeCluster = right(acl.Describe, acl.ClusterResource)
-		clusterConfigs  = right(acl.DescribeConfigs, acl.ClusterResource)
-		alterClusterCfg = right(acl.AlterConfigs, acl.ClusterResource)
-		idempotentWrite = right(acl.IdempotentWrite, acl.ClusterResource)
-		writeTxn        = right(acl.Write, acl.TransactionalIDResource)
-		describeTxn     = right(acl.Describe, acl.TransactionalIDResource)
-		createTokens    = right(acl.CreateTokens, acl.UserResource)
-		describeTokens  = right(acl.DescribeTokens, acl.UserResource)
-		describeToken   = right(acl.Describe, acl.DelegationTokenResource)
-	)
 	rows := []api{
-		{API: network.API{Key: protocol.KeyProduce, OwnDecoder: true}, handle: func(_ *handlers, r *network.Request) { clientOf(r).produces.HandleProduce(r) }, needs: needs(writeTopic, writeTxn)},
-		{API: network.API{Key: protocol.KeyFetch, OwnDecoder: true}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleFetch(r) }, needs: needs(readTopic, clusterAction)},
-		{API: network.API{Key: protocol.KeyListOffsets}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleListOffsets(r) }, needs: needs(clusterAction, describeTopic)},
-		{API: network.API{Key: protocol.KeyMetadata}, handle: func(h *handlers, r *network.Request) { h.admin.HandleMetadata(r) }, needs: needs(describeTopic, createTopic, createCluster, describeCluster)},
-		{API: network.API{Key: protocol.KeyOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetCommit(r) }, needs: needs(readGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyOffsetFetch}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetFetch(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyFindCoordinator}, handle: (*handlers).handleFindCoordinator, needs: needs(describeGroup, describeTxn, clusterAction)},
-		{API: network.API{Key: protocol.KeyJoinGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleJoinGroup(r) }, needs: needs(readGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleHeartbeat(r) }, needs: needs(readGroup)},
-		{API: network.API{Key: protocol.KeyLeaveGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleLeaveGroup(r) }, needs: needs(readGroup)},
-		{API: network.API{Key: protocol.KeySyncGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleSyncGroup(r) }, needs: needs(readGroup)},
-		{API: network.API{Key: protocol.KeyDescribeGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDescribeGroups(r) }, needs: needs(describeGroup)},
-		{API: network.API{Key: protocol.KeyListGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleListGroups(r) }, needs: needs(describeCluster, describeGroup)},
+		{API: network.API{Key: protocol.KeyProduce, OwnDecoder: true}, handle: func(_ *handlers, r *network.Request) { clientOf(r).produces.HandleProduce(r) }, needs: needs(mayWriteTopic, mayWriteTxn)},
+		{API: network.API{Key: protocol.KeyFetch, OwnDecoder: true}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleFetch(r) }, needs: needs(mayReadTopic, mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyListOffsets}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleListOffsets(r) }, needs: needs(mayActAsBroker, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyMetadata}, handle: func(h *handlers, r *network.Request) { h.admin.HandleMetadata(r) }, needs: needs(mayDescribeTopic, mayCreateTopic, mayCreateCluster, mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetCommit(r) }, needs: needs(mayReadGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyOffsetFetch}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetFetch(r) }, needs: needs(mayDescribeGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyFindCoordinator}, handle: (*handlers).handleFindCoordinator, needs: needs(mayDescribeGroup, mayDescribeTxn, mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyJoinGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleJoinGroup(r) }, needs: needs(mayReadGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleHeartbeat(r) }, needs: needs(mayReadGroup)},
+		{API: network.API{Key: protocol.KeyLeaveGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleLeaveGroup(r) }, needs: needs(mayReadGroup)},
+		{API: network.API{Key: protocol.KeySyncGroup}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleSyncGroup(r) }, needs: needs(mayReadGroup)},
+		{API: network.API{Key: protocol.KeyDescribeGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDescribeGroups(r) }, needs: needs(mayDescribeGroup)},
+		{API: network.API{Key: protocol.KeyListGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleListGroups(r) }, needs: needs(mayDescribeCluster, mayDescribeGroup)},
 		{API: network.API{Key: protocol.KeySASLHandshake, OwnDecoder: true}, handle: (*handlers).handleSASLHandshake},
 		{API: network.API{Key: protocol.KeyAPIVersions, OwnDecoder: true}, handle: (*handlers).handleAPIVersions},
-		{API: network.API{Key: protocol.KeyCreateTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateTopics(r) }, needs: needs(createCluster, createTopic, topicConfigs)},
-		{API: network.API{Key: protocol.KeyDeleteTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteTopics(r) }, needs: needs(deleteCluster, describeTopic, deleteTopic)},
-		{API: network.API{Key: protocol.KeyDeleteRecords}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteRecords(r) }, needs: needs(deleteTopic)},
-		{API: network.API{Key: protocol.KeyInitProducerID}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleInitProducerID(r) }, needs: needs(writeTxn, idempotentWrite, writeTopic)},
-		{API: network.API{Key: protocol.KeyOffsetForLeaderEpoch}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleOffsetForLeaderEpoch(r) }, needs: needs(clusterAction, describeTopic)},
-		{API: network.API{Key: protocol.KeyAddPartitionsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddPartitionsToTxn(r) }, needs: needs(writeTxn, writeTopic, clusterAction)},
-		{API: network.API{Key: protocol.KeyAddOffsetsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddOffsetsToTxn(r) }, needs: needs(writeTxn, readGroup)},
-		{API: network.API{Key: protocol.KeyEndTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleEndTxn(r) }, needs: needs(writeTxn)},
-		{API: network.API{Key: protocol.KeyWriteTxnMarkers}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleWriteTxnMarkers(r) }, needs: needs(alterCluster, clusterAction)},
-		{API: network.API{Key: protocol.KeyTxnOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleTxnOffsetCommit(r) }, needs: needs(writeTxn, readGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyDescribeACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeACLs(r) }, needs: needs(describeCluster)},
-		{API: network.API{Key: protocol.KeyCreateACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateACLs(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(topicConfigs, clusterConfigs, groupConfigs)},
-		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
-		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterReplicaLogDirs(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeLogDirs(r) }, needs: needs(describeCluster)},
+		{API: network.API{Key: protocol.KeyCreateTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateTopics(r) }, needs: needs(mayCreateCluster, mayCreateTopic, mayDescribeTopicConfigs)},
+		{API: network.API{Key: protocol.KeyDeleteTopics}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteTopics(r) }, needs: needs(mayDeleteCluster, mayDescribeTopic, mayDeleteTopic)},
+		{API: network.API{Key: protocol.KeyDeleteRecords}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteRecords(r) }, needs: needs(mayDeleteTopic)},
+		{API: network.API{Key: protocol.KeyInitProducerID}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleInitProducerID(r) }, needs: needs(mayWriteTxn, mayWriteIdempotently, mayWriteTopic)},
+		{API: network.API{Key: protocol.KeyOffsetForLeaderEpoch}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleOffsetForLeaderEpoch(r) }, needs: needs(mayActAsBroker, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyAddPartitionsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddPartitionsToTxn(r) }, needs: needs(mayWriteTxn, mayWriteTopic, mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyAddOffsetsToTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddOffsetsToTxn(r) }, needs: needs(mayWriteTxn, mayReadGroup)},
+		{API: network.API{Key: protocol.KeyEndTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleEndTxn(r) }, needs: needs(mayWriteTxn)},
+		{API: network.API{Key: protocol.KeyWriteTxnMarkers}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleWriteTxnMarkers(r) }, needs: needs(mayAlterCluster, mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyTxnOffsetCommit}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleTxnOffsetCommit(r) }, needs: needs(mayWriteTxn, mayReadGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyDescribeACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeACLs(r) }, needs: needs(mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyCreateACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateACLs(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs)},
+		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) }, needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs)},
+		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterReplicaLogDirs(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeLogDirs(r) }, needs: needs(mayDescribeCluster)},
 		{API: network.API{Key: protocol.KeySASLAuthenticate, OwnDecoder: true}, handle: (*handlers).handleSASLAuthenticate},
-		{API: network.API{Key: protocol.KeyCreatePartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreatePartitions(r) }, needs: needs(alterTopic)},
-		{API: network.API{Key: protocol.KeyCreateDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateDelegationToken(r) }, needs: needs(createTokens)},
+		{API: network.API{Key: protocol.KeyCreatePartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreatePartitions(r) }, needs: needs(mayAlterTopic)},
+		{API: network.API{Key: protocol.KeyCreateDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateDelegationToken(r) }, needs: needs(mayCreateTokens)},
 		{API: network.API{Key: protocol.KeyRenewDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleRenewDelegationToken(r) }},
 		{API: network.API{Key: protocol.KeyExpireDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleExpireDelegationToken(r) }},
-		{API: network.API{Key: protocol.KeyDescribeDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeDelegationToken(r) }, needs: needs(describeToken, describeTokens)},
-		{API: network.API{Key: protocol.KeyDeleteGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDeleteGroups(r) }, needs: needs(deleteGroup)},
-		{API: network.API{Key: protocol.KeyElectLeaders}, handle: func(h *handlers, r *network.Request) { h.admin.HandleElectLeaders(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyIncrementalAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleIncrementalAlterConfigs(r) }, needs: needs(alterTopicConf, alterClusterCfg, alterGroupConf)},
-		{API: network.API{Key: protocol.KeyAlterPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterPartitionReassignments(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyListPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListPartitionReassignments(r) }, needs: needs(describeCluster)},
-		{API: network.API{Key: protocol.KeyOffsetDelete}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetDelete(r) }, needs: needs(deleteGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyDescribeClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeClientQuotas(r) }, needs: needs(clusterConfigs)},
-		{API: network.API{Key: protocol.KeyAlterClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterClientQuotas(r) }, needs: needs(alterClusterCfg)},
-		{API: network.API{Key: protocol.KeyDescribeUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeUserSCRAMCredentials(r) }, needs: needs(describeCluster)},
-		{API: network.API{Key: protocol.KeyAlterUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterUserSCRAMCredentials(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeQuorum}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeQuorum(r) }, needs: needs(describeCluster)},
-		{API: network.API{Key: protocol.KeyUpdateFeatures}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUpdateFeatures(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeCluster}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeCluster(r) }, needs: needs(describeCluster)},
-		{API: network.API{Key: protocol.KeyDescribeProducers}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeProducers(r) }, needs: needs(readTopic)},
-		{API: network.API{Key: protocol.KeyUnregisterBroker}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterBroker(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleDescribeTransactions(r) }, needs: needs(describeTxn, describeTopic)},
-		{API: network.API{Key: protocol.KeyListTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleListTransactions(r) }, needs: needs(describeTxn)},
-		{API: network.API{Key: protocol.KeyConsumerGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyConsumerGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
+		{API: network.API{Key: protocol.KeyDescribeDelegationToken}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeDelegationToken(r) }, needs: needs(mayDescribeToken, mayDescribeTokens)},
+		{API: network.API{Key: protocol.KeyDeleteGroups}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleDeleteGroups(r) }, needs: needs(mayDeleteGroup)},
+		{API: network.API{Key: protocol.KeyElectLeaders}, handle: func(h *handlers, r *network.Request) { h.admin.HandleElectLeaders(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyIncrementalAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleIncrementalAlterConfigs(r) }, needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs)},
+		{API: network.API{Key: protocol.KeyAlterPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterPartitionReassignments(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyListPartitionReassignments}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListPartitionReassignments(r) }, needs: needs(mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyOffsetDelete}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleOffsetDelete(r) }, needs: needs(mayDeleteGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyDescribeClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeClientQuotas(r) }, needs: needs(mayDescribeClusterConfigs)},
+		{API: network.API{Key: protocol.KeyAlterClientQuotas}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterClientQuotas(r) }, needs: needs(mayAlterClusterConfigs)},
+		{API: network.API{Key: protocol.KeyDescribeUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeUserSCRAMCredentials(r) }, needs: needs(mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyAlterUserSCRAMCredentials}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterUserSCRAMCredentials(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeQuorum}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeQuorum(r) }, needs: needs(mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyUpdateFeatures}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUpdateFeatures(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeCluster}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeCluster(r) }, needs: needs(mayDescribeCluster)},
+		{API: network.API{Key: protocol.KeyDescribeProducers}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeProducers(r) }, needs: needs(mayReadTopic)},
+		{API: network.API{Key: protocol.KeyUnregisterBroker}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterBroker(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleDescribeTransactions(r) }, needs: needs(mayDescribeTxn, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyListTransactions}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleListTransactions(r) }, needs: needs(mayDescribeTxn)},
+		{API: network.API{Key: protocol.KeyConsumerGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupHeartbeat(r) }, needs: needs(mayReadGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyConsumerGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleConsumerGroupDescribe(r) }, needs: needs(mayDescribeGroup, mayDescribeTopic)},
 		{API: network.API{Key: protocol.KeyGetTelemetrySubscriptions}, handle: (*handlers).handleGetTelemetrySubscriptions},
 		{API: network.API{Key: protocol.KeyPushTelemetry}, handle: (*handlers).handlePushTelemetry},
-		{API: network.API{Key: protocol.KeyListConfigResources}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListConfigResources(r) }, needs: needs(clusterConfigs)},
-		{API: network.API{Key: protocol.KeyDescribeTopicPartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeTopicPartitions(r) }, needs: needs(describeTopic)},
-		{API: network.API{Key: protocol.KeyShareGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyShareGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyShareFetch}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareFetch(r) }, needs: needs(readGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyShareAcknowledge}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareAcknowledge(r) }, needs: needs(readGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyRemoveRaftVoter}, handle: func(h *handlers, r *network.Request) { h.admin.HandleRemoveRaftVoter(r) }, needs: needs(alterCluster)},
-		{API: network.API{Key: protocol.KeyInitializeShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleInitializeShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: network.API{Key: protocol.KeyReadShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: network.API{Key: protocol.KeyWriteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleWriteShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: network.API{Key: protocol.KeyDeleteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupState(r) }, needs: needs(clusterAction)},
-		{API: network.API{Key: protocol.KeyReadShareGroupStateSummary}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupStateSummary(r) }, needs: needs(clusterAction)},
-		{API: network.API{Key: protocol.KeyStreamsGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupHeartbeat(r) }, needs: needs(readGroup, describeTopic, createCluster, createTopic)},
-		{API: network.API{Key: protocol.KeyStreamsGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupDescribe(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyDescribeShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDescribeShareGroupOffsets(r) }, needs: needs(describeGroup, describeTopic)},
-		{API: network.API{Key: protocol.KeyAlterShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleAlterShareGroupOffsets(r) }, needs: needs(readGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(deleteGroup, readTopic)},
-		{API: network.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(readGroup)},
-		{API: network.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(alterCluster)},
+		{API: network.API{Key: protocol.KeyListConfigResources}, handle: func(h *handlers, r *network.Request) { h.admin.HandleListConfigResources(r) }, needs: needs(mayDescribeClusterConfigs)},
+		{API: network.API{Key: protocol.KeyDescribeTopicPartitions}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeTopicPartitions(r) }, needs: needs(mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyShareGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupHeartbeat(r) }, needs: needs(mayReadGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyShareGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleShareGroupDescribe(r) }, needs: needs(mayDescribeGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyShareFetch}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareFetch(r) }, needs: needs(mayReadGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyShareAcknowledge}, handle: func(h *handlers, r *network.Request) { h.shares.HandleShareAcknowledge(r) }, needs: needs(mayReadGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyRemoveRaftVoter}, handle: func(h *handlers, r *network.Request) { h.admin.HandleRemoveRaftVoter(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyInitializeShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleInitializeShareGroupState(r) }, needs: needs(mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyReadShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupState(r) }, needs: needs(mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyWriteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleWriteShareGroupState(r) }, needs: needs(mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyDeleteShareGroupState}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupState(r) }, needs: needs(mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyReadShareGroupStateSummary}, handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupStateSummary(r) }, needs: needs(mayActAsBroker)},
+		{API: network.API{Key: protocol.KeyStreamsGroupHeartbeat}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupHeartbeat(r) }, needs: needs(mayReadGroup, mayDescribeTopic, mayCreateCluster, mayCreateTopic)},
+		{API: network.API{Key: protocol.KeyStreamsGroupDescribe}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupDescribe(r) }, needs: needs(mayDescribeGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyDescribeShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDescribeShareGroupOffsets(r) }, needs: needs(mayDescribeGroup, mayDescribeTopic)},
+		{API: network.API{Key: protocol.KeyAlterShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleAlterShareGroupOffsets(r) }, needs: needs(mayReadGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(mayDeleteGroup, mayReadTopic)},
+		{API: network.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(mayReadGroup)},
+		{API: network.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(mayAlterCluster)},
 	}
 	for i := range rows {
 		row := &rows[i]

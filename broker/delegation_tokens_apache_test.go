@@ -24,7 +24,7 @@ var apacheTokens = flag.String("broker.apache.tokens", "",
 
 // tokenScript sends every kind of token request that can be refused, in every version. It returns the answers, with times
 // relative to the creation of the token.
-func tokenScript(t *testing.T, address string) (told []string) {
+func tokenScript(t *testing.T, address string) []string {
 	client := func(user, password string) *kgo.Client {
 		c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))
 		if err != nil {
@@ -33,35 +33,69 @@ func tokenScript(t *testing.T, address string) (told []string) {
 		t.Cleanup(c.Close)
 		return c
 	}
-	alice, bob := client("alice", "secret"), client("bob", "other")
-	say := func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
-	// A call in a version of our choice goes to the broker past the client's own choice.
-	in := func(c *kgo.Client, version int16, req kmsg.Request) kmsg.Response {
-		t.Helper()
-		req.SetVersion(version)
-		resp, err := c.Broker(1).Request(t.Context(), &pinned{req, version})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return resp
+	s := &tokenSession{t: t, alice: client("alice", "secret"), bob: client("bob", "other")}
+	s.createTokens()
+	s.renewAndExpireTokens()
+	s.describeTokens()
+	expire := kmsg.NewPtrExpireDelegationTokenRequest()
+	expire.HMAC, expire.ExpiryPeriodMillis = s.renewable.HMAC, -1
+	e := s.request(s.bob, 2, expire).(*kmsg.ExpireDelegationTokenResponse)
+	s.record("expire: %d, %d", e.ErrorCode, s.hoursSinceIssue(e.ExpiryTimestamp))
+	return s.answers
+}
+
+// tokenSession is the state of one run of tokenScript.
+type tokenSession struct {
+	t          *testing.T
+	alice, bob *kgo.Client
+	renewable  *kmsg.CreateDelegationTokenResponse // alice's token, which bob may renew
+	carols     *kmsg.CreateDelegationTokenResponse // the token that alice has created for carol
+	answers    []string
+}
+
+func (s *tokenSession) record(format string, args ...any) {
+	s.answers = append(s.answers, fmt.Sprintf(format, args...))
+}
+
+// request sends req in the given version, whichever version the client would choose.
+func (s *tokenSession) request(c *kgo.Client, version int16, req kmsg.Request) kmsg.Response {
+	t := s.t
+	t.Helper()
+	req.SetVersion(version)
+	resp, err := c.Broker(1).Request(t.Context(), &pinned{req, version})
+	if err != nil {
+		t.Fatal(err)
 	}
+	return resp
+}
+
+// hoursSinceIssue rounds to hours, so that the speed of the machine does not matter.
+func (s *tokenSession) hoursSinceIssue(at int64) int64 {
+	if at < 1e9 {
+		return at
+	}
+	return (at - s.renewable.IssueTimestamp + 60000) / 3600000
+}
+
+func (s *tokenSession) create(c *kgo.Client, version int16, change func(*kmsg.CreateDelegationTokenRequest)) *kmsg.CreateDelegationTokenResponse {
+	req := kmsg.NewPtrCreateDelegationTokenRequest()
+	req.MaxLifetimeMillis = -1
+	if change != nil {
+		change(req)
+	}
+	r := s.request(c, version, req).(*kmsg.CreateDelegationTokenResponse)
+	begun, expiry, lifetime := r.IssueTimestamp > 0, r.ExpiryTimestamp-r.IssueTimestamp, r.MaxTimestamp-r.IssueTimestamp
+	if !begun {
+		expiry, lifetime = r.ExpiryTimestamp, r.MaxTimestamp
+	}
+	s.record("create v%d: %d, %s:%s by %s:%s, begun %v, %d, %d, %d, %d", version, r.ErrorCode, r.PrincipalType, r.PrincipalName,
+		r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, begun, expiry, lifetime, len(r.TokenID), len(r.HMAC))
+	return r
+}
+
+func (s *tokenSession) createTokens() {
 	user := "User"
 	ptr := func(s string) *string { return &s }
-	create := func(c *kgo.Client, version int16, change func(*kmsg.CreateDelegationTokenRequest)) *kmsg.CreateDelegationTokenResponse {
-		req := kmsg.NewPtrCreateDelegationTokenRequest()
-		req.MaxLifetimeMillis = -1
-		if change != nil {
-			change(req)
-		}
-		r := in(c, version, req).(*kmsg.CreateDelegationTokenResponse)
-		begun, expiry, most := r.IssueTimestamp > 0, r.ExpiryTimestamp-r.IssueTimestamp, r.MaxTimestamp-r.IssueTimestamp
-		if !begun {
-			expiry, most = r.ExpiryTimestamp, r.MaxTimestamp
-		}
-		say("create v%d: %d, %s:%s by %s:%s, begun %v, %d, %d, %d, %d", version, r.ErrorCode, r.PrincipalType, r.PrincipalName,
-			r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, begun, expiry, most, len(r.TokenID), len(r.HMAC))
-		return r
-	}
 	renewer := func(kind, name string) func(*kmsg.CreateDelegationTokenRequest) {
 		return func(req *kmsg.CreateDelegationTokenRequest) {
 			r := kmsg.NewCreateDelegationTokenRequestRenewer()
@@ -69,66 +103,65 @@ func tokenScript(t *testing.T, address string) (told []string) {
 			req.Renewers = append(req.Renewers, r)
 		}
 	}
-	var last *kmsg.CreateDelegationTokenResponse
 	for version := int16(1); version <= 3; version++ {
-		last = create(alice, version, renewer("User", "bob"))
-		create(alice, version, renewer("Group", "bob"))
+		s.renewable = s.create(s.alice, version, renewer("User", "bob"))
+		s.create(s.alice, version, renewer("Group", "bob"))
 	}
 	for _, lifetime := range []int64{0, -5, 1, 1000, 86400000, 86400001, 604800000, 604800001, 1 << 62} {
-		create(alice, 3, func(req *kmsg.CreateDelegationTokenRequest) { req.MaxLifetimeMillis = lifetime })
+		s.create(s.alice, 3, func(req *kmsg.CreateDelegationTokenRequest) { req.MaxLifetimeMillis = lifetime })
 	}
 	for _, owner := range []string{"carol", "", "bob"} {
-		create(bob, 3, func(req *kmsg.CreateDelegationTokenRequest) {
+		s.create(s.bob, 3, func(req *kmsg.CreateDelegationTokenRequest) {
 			req.OwnerPrincipalType, req.OwnerPrincipalName = &user, &owner
 		})
 	}
-	create(bob, 3, func(req *kmsg.CreateDelegationTokenRequest) {
+	s.create(s.bob, 3, func(req *kmsg.CreateDelegationTokenRequest) {
 		req.OwnerPrincipalType, req.OwnerPrincipalName = ptr("Group"), ptr("carol")
 		renewer("Group", "x")(req)
 	})
-	carols := create(alice, 3, func(req *kmsg.CreateDelegationTokenRequest) {
+	s.carols = s.create(s.alice, 3, func(req *kmsg.CreateDelegationTokenRequest) {
 		req.OwnerPrincipalType, req.OwnerPrincipalName = &user, ptr("carol")
 	})
-	create(alice, 3, func(req *kmsg.CreateDelegationTokenRequest) {
+	s.create(s.alice, 3, func(req *kmsg.CreateDelegationTokenRequest) {
 		req.OwnerPrincipalType, req.OwnerPrincipalName = ptr("Group"), ptr("carol")
 	})
 
-	for range 60 { // what Apache has just created it does not know everywhere at once
+	for range 60 { // Apache Kafka needs a moment until it knows a new token everywhere
 		renew := kmsg.NewPtrRenewDelegationTokenRequest()
-		renew.HMAC = carols.HMAC
-		if in(alice, 2, renew).(*kmsg.RenewDelegationTokenResponse).ErrorCode != int16(protocol.ErrDelegationTokenNotFound) {
+		renew.HMAC = s.carols.HMAC
+		if s.request(s.alice, 2, renew).(*kmsg.RenewDelegationTokenResponse).ErrorCode != int16(protocol.ErrDelegationTokenNotFound) {
 			break
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
-	since := func(at int64) int64 { // in hours, as the machine's speed is not asked for
-		if at < 1e9 {
-			return at
-		}
-		return (at - last.IssueTimestamp + 60000) / 3600000
-	}
+}
+
+func (s *tokenSession) renewAndExpireTokens() {
 	for version := int16(1); version <= 2; version++ {
-		for _, c := range []*kgo.Client{alice, bob} {
+		for _, c := range []*kgo.Client{s.alice, s.bob} {
 			for _, period := range []int64{-1, 0, 7200000, 1 << 61} {
-				for _, mac := range [][]byte{last.HMAC, carols.HMAC, []byte("no such token"), {}} {
+				for _, mac := range [][]byte{s.renewable.HMAC, s.carols.HMAC, []byte("no such token"), {}} {
 					renew := kmsg.NewPtrRenewDelegationTokenRequest()
 					renew.HMAC, renew.RenewTimeMillis = mac, period
-					r := in(c, version, renew).(*kmsg.RenewDelegationTokenResponse)
-					say("renew v%d for %d: %d, %d", version, period, r.ErrorCode, since(r.ExpiryTimestamp))
+					r := s.request(c, version, renew).(*kmsg.RenewDelegationTokenResponse)
+					s.record("renew v%d for %d: %d, %d", version, period, r.ErrorCode, s.hoursSinceIssue(r.ExpiryTimestamp))
 					if period < 1 {
 						continue
 					}
 					expire := kmsg.NewPtrExpireDelegationTokenRequest()
 					expire.HMAC, expire.ExpiryPeriodMillis = mac, period
-					e := in(c, version, expire).(*kmsg.ExpireDelegationTokenResponse)
-					say("expire v%d in %d: %d, %d", version, period, e.ErrorCode, since(e.ExpiryTimestamp))
+					e := s.request(c, version, expire).(*kmsg.ExpireDelegationTokenResponse)
+					s.record("expire v%d in %d: %d, %d", version, period, e.ErrorCode, s.hoursSinceIssue(e.ExpiryTimestamp))
 				}
 			}
 		}
 	}
+}
+
+func (s *tokenSession) describeTokens() {
 	for version := int16(1); version <= 3; version++ {
 		for _, owners := range [][]string{nil, {}, {"alice"}, {"bob"}, {"carol"}, {"nobody", "carol"}} {
-			for i, c := range []*kgo.Client{alice, bob} {
+			for i, c := range []*kgo.Client{s.alice, s.bob} {
 				req := kmsg.NewPtrDescribeDelegationTokenRequest()
 				if owners != nil {
 					req.Owners = []kmsg.DescribeDelegationTokenRequestOwner{}
@@ -138,7 +171,7 @@ func tokenScript(t *testing.T, address string) (told []string) {
 					o.PrincipalType, o.PrincipalName = "User", name
 					req.Owners = append(req.Owners, o)
 				}
-				r := in(c, version, req).(*kmsg.DescribeDelegationTokenResponse)
+				r := s.request(c, version, req).(*kmsg.DescribeDelegationTokenResponse)
 				var lines []string
 				for _, d := range r.TokenDetails {
 					if d.MaxTimestamp-d.IssueTimestamp < 10000 {
@@ -148,15 +181,10 @@ func tokenScript(t *testing.T, address string) (told []string) {
 						len(d.TokenID), len(d.HMAC), d.Renewers))
 				}
 				slices.Sort(lines)
-				say("describe v%d %q as %d: %d\n\t%s", version, owners, i, r.ErrorCode, strings.Join(lines, "\n\t"))
+				s.record("describe v%d %q as %d: %d\n\t%s", version, owners, i, r.ErrorCode, strings.Join(lines, "\n\t"))
 			}
 		}
 	}
-	expire := kmsg.NewPtrExpireDelegationTokenRequest()
-	expire.HMAC, expire.ExpiryPeriodMillis = last.HMAC, -1
-	e := in(bob, 2, expire).(*kmsg.ExpireDelegationTokenResponse)
-	say("expire: %d, %d", e.ErrorCode, since(e.ExpiryTimestamp))
-	return told
 }
 
 // pinned is a request with a fixed version, which the client library does not change.

@@ -362,10 +362,9 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	b = b[n:]
 	if keySize&1 != 0 {
 		rec.Key = nil
+	} else if int(keySize>>1) > len(b) {
+		return 0, errRecordShort
 	} else {
-		if int(keySize>>1) > len(b) {
-			return 0, errRecordShort
-		}
 		rec.Key = b[: keySize>>1 : keySize>>1]
 		b = b[keySize>>1:]
 	}
@@ -382,10 +381,9 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	b = b[n:]
 	if valueSize&1 != 0 {
 		rec.Value = nil
+	} else if int(valueSize>>1) > len(b) {
+		return 0, errRecordShort
 	} else {
-		if int(valueSize>>1) > len(b) {
-			return 0, errRecordShort
-		}
 		rec.Value = b[: valueSize>>1 : valueSize>>1]
 		b = b[valueSize>>1:]
 	}

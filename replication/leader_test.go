@@ -28,140 +28,31 @@ func testLeader(logEnd, highWatermark int64, minInSync int, isr ...int32) *leade
 	return newLeader(1, decision, logEnd, highWatermark, 30*time.Second, func(broker int32, epoch int64) bool { return epoch >= 0 })
 }
 
-func TestLeader(t *testing.T) {
-	fetch := func(second int, broker int32, offset, logEnd int64) event {
-		return event{kind: fetched, now: at(second), asked: at(second), broker: broker, brokerEpoch: 7, offset: offset, logEnd: logEnd}
-	}
-	removed := func(second int, isr ...int32) event {
-		return event{kind: controllerDecided, now: at(second), partitionEpoch: 1, isr: isr, replicas: []int32{1, 2, 3}, minInSync: 1}
-	}
-	tick := func(second int) event { return event{kind: ticked, now: at(second)} }
-	type step struct {
-		event         event
-		highWatermark int64
-		isrChange     []int32
-	}
-	for _, tt := range []struct {
-		name  string
-		core  *leader
-		steps []step
-	}{
-		{"the next fetch proves the last one", testLeader(0, 0, 1, 1, 2, 3), []step{
-			{event{kind: appended, now: at(0), logEnd: 3}, 0, nil},
-			{fetch(1, 2, 0, 3), 0, nil},
-			{fetch(1, 2, 3, 3), 0, nil},
-			{fetch(1, 3, 2, 3), 2, nil},
-			{fetch(1, 3, 3, 3), 3, nil},
-		}},
-		{"a leader that is alone in sync commits at once", testLeader(0, 0, 1, 1), []step{
-			{event{kind: appended, now: at(0), logEnd: 3}, 3, nil},
-		}},
-		{"nothing is committed with fewer than min.insync.replicas", testLeader(0, 0, 2, 1), []step{
-			{event{kind: appended, now: at(0), logEnd: 3}, 0, nil},
-			{event{kind: minInSyncChanged, now: at(0), minInSync: 1}, 3, nil},
-		}},
-		{"a follower that stays behind leaves the ISR, which counts until the controller has agreed", testLeader(0, 0, 1, 1, 2, 3), []step{
-			{event{kind: appended, now: at(0), logEnd: 5}, 0, nil},
-			{fetch(20, 2, 5, 5), 0, nil},
-			{tick(30), 0, nil},
-			{tick(31), 0, []int32{1, 2}},
-			{tick(32), 0, nil},
-			{event{kind: controllerDecided, now: at(33), partitionEpoch: 1, isr: []int32{1, 2}, replicas: []int32{1, 2, 3}, minInSync: 1}, 5, nil},
-		}},
-		{"a follower that has closed its connection leaves the ISR if it lacks records", testLeader(0, 0, 2, 1, 2, 3), []step{
-			{fetch(0, 2, 0, 0), 0, nil},
-			{fetch(0, 3, 0, 0), 0, nil},
-			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
-			{tick(10), 0, nil},
-			{event{kind: appended, now: at(11), logEnd: 5}, 0, nil},
-			{fetch(11, 2, 5, 5), 0, nil},
-			{tick(11), 0, nil},
-			{tick(12), 0, []int32{1, 2}},
-			{event{kind: controllerDecided, now: at(12), partitionEpoch: 1, isr: []int32{1, 2}, replicas: []int32{1, 2, 3}, minInSync: 2}, 5, nil},
-			{tick(13), 5, nil},
-			{fetch(14, 3, 0, 5), 5, nil},
-			{fetch(14, 3, 5, 5), 5, []int32{1, 2, 3}},
-		}},
-		{"but not if it has come back", testLeader(0, 0, 1, 1, 3), []step{
-			{fetch(0, 3, 0, 0), 0, nil},
-			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
-			{fetch(1, 3, 0, 0), 0, nil},
-			{event{kind: appended, now: at(2), logEnd: 5}, 0, nil},
-			{tick(10), 0, nil},
-		}},
-		{"nor if too few would be left", testLeader(0, 0, 2, 1, 3), []step{
-			{fetch(0, 3, 0, 0), 0, nil},
-			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
-			{event{kind: appended, now: at(1), logEnd: 5}, 0, nil},
-			{tick(10), 0, nil},
-		}},
-		{"nor two at once, of which one may", testLeader(0, 0, 2, 1, 2, 3), []step{
-			{fetch(0, 2, 0, 0), 0, nil},
-			{fetch(0, 3, 0, 0), 0, nil},
-			{event{kind: disconnected, now: at(1), broker: 2}, 0, nil},
-			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
-			{event{kind: appended, now: at(1), logEnd: 5}, 0, nil},
-			{tick(10), 0, []int32{1, 3}},
-			{event{kind: controllerDecided, now: at(10), partitionEpoch: 1, isr: []int32{1, 3}, replicas: []int32{1, 2, 3}, minInSync: 2}, 0, nil},
-			{tick(20), 0, nil},
-			{tick(40), 0, []int32{1}},
-		}},
-		{"a quiet follower that has everything stays", testLeader(0, 0, 1, 1, 2), []step{
-			{fetch(1, 2, 0, 0), 0, nil},
-			{tick(1000), 0, nil},
-		}},
-		{"a follower that has caught up joins, and counts from the proposal on", testLeader(10, 10, 1, 1), []step{
-			{fetch(1, 2, 4, 10), 10, nil},
-			{fetch(1, 2, 10, 10), 10, []int32{1, 2}},
-			{event{kind: appended, now: at(2), logEnd: 12}, 10, nil},
-			{event{kind: proposalRefused, now: at(100), partitionEpoch: 0}, 12, nil},
-		}},
-		{"a follower joins only when it has the start of the leader epoch", testLeader(10, 4, 1, 1, 2), []step{
-			{fetch(1, 3, 5, 10), 4, nil},
-			{fetch(2, 3, 10, 10), 4, []int32{1, 2, 3}},
-		}},
-		{"a follower that is not registered does not join", testLeader(0, 0, 1, 1), []step{
-			{event{kind: fetched, now: at(1), broker: 2, brokerEpoch: -1}, 0, nil},
-		}},
-		{"a follower that the controller has removed joins by its next fetch alone", testLeader(10, 10, 1, 1, 2), []step{
-			{fetch(1, 2, 10, 10), 10, nil},
-			{removed(2, 1), 10, nil},
-			{tick(3), 10, nil},
-			{event{kind: fetched, now: at(4), asked: at(1), broker: 2, brokerEpoch: 7, offset: 10, logEnd: 10}, 10, nil}, // it has waited here
-			{tick(5), 10, nil},
-			{fetch(6, 2, 10, 10), 10, []int32{1, 2}},
-		}},
-		{"and nothing waits for it until then", testLeader(10, 10, 1, 1, 2), []step{
-			{fetch(1, 2, 10, 10), 10, nil},
-			{removed(2, 1), 10, nil},
-			{event{kind: appended, now: at(2), logEnd: 12}, 12, nil},
-		}},
-		{"nor when it is back and far behind, until it has caught up once", testLeader(10, 10, 1, 1, 2), []step{
-			{fetch(1, 2, 10, 10), 10, nil},
-			{removed(2, 1), 10, nil},
-			{event{kind: appended, now: at(2), logEnd: 20}, 20, nil},
-			{fetch(3, 2, 10, 20), 20, nil},
-			{event{kind: appended, now: at(3), logEnd: 22}, 22, nil},
-			{fetch(4, 2, 20, 22), 22, nil},
-			{event{kind: appended, now: at(4), logEnd: 24}, 22, nil},
-			{fetch(5, 2, 22, 24), 22, []int32{1, 2}},
-		}},
-		{"nor for one that fetched while it stopped, and is back in a new registration with an empty disk", testLeader(10, 10, 1, 1), []step{
-			{event{kind: fetched, now: at(1), broker: 2, brokerEpoch: -1, offset: 10, logEnd: 10}, 10, nil},
-			{fetch(3, 2, 0, 10), 10, nil},
-			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
-		}},
-		{"or on a new connection", testLeader(10, 10, 1, 1), []step{
-			{fetch(1, 2, 10, 10), 10, []int32{1, 2}},
-			{event{kind: proposalRefused, now: at(1), partitionEpoch: 0}, 10, nil},
-			{event{kind: disconnected, now: at(2), broker: 2}, 10, nil},
-			{fetch(3, 2, 0, 10), 10, nil},
-			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
-		}},
-		{"a follower that lost committed records leaves the ISR", testLeader(10, 10, 1, 1, 2), []step{
-			{fetch(1, 2, 6, 10), 10, []int32{1}},
-		}},
-	} {
+func fetchAt(second int, broker int32, offset, logEnd int64) event {
+	return event{kind: fetched, now: at(second), asked: at(second), broker: broker, brokerEpoch: 7, offset: offset, logEnd: logEnd}
+}
+
+func isrDecidedAt(second int, isr ...int32) event {
+	return event{kind: controllerDecided, now: at(second), partitionEpoch: 1, isr: isr, replicas: []int32{1, 2, 3}, minInSync: 1}
+}
+
+func tickAt(second int) event { return event{kind: ticked, now: at(second)} }
+
+// leaderStep is an event, with the high watermark and the proposed ISR that must follow from it.
+type leaderStep struct {
+	event         event
+	highWatermark int64
+	isrChange     []int32
+}
+
+type leaderCase struct {
+	name  string
+	core  *leader
+	steps []leaderStep
+}
+
+func runLeaderCases(t *testing.T, cases []leaderCase) {
+	for _, tt := range cases {
 		t.Run(tt.name, func(t *testing.T) {
 			for i, s := range tt.steps {
 				highWatermark, isrChange := tt.core.step(s.event)
@@ -170,11 +61,141 @@ func TestLeader(t *testing.T) {
 					isr = isrChange.isr
 				}
 				if highWatermark != s.highWatermark || !slices.Equal(isr, s.isrChange) {
-					t.Fatalf("step %d: high watermark %d, wish %v; want %d, %v", i, highWatermark, isr, s.highWatermark, s.isrChange)
+					t.Fatalf("step %d: high watermark %d, proposed ISR %v; want %d, %v", i, highWatermark, isr, s.highWatermark, s.isrChange)
 				}
 			}
 		})
 	}
+}
+
+func TestLeaderAdvancesHighWatermark(t *testing.T) {
+	runLeaderCases(t, []leaderCase{
+		{"the next fetch proves the last one", testLeader(0, 0, 1, 1, 2, 3), []leaderStep{
+			{event{kind: appended, now: at(0), logEnd: 3}, 0, nil},
+			{fetchAt(1, 2, 0, 3), 0, nil},
+			{fetchAt(1, 2, 3, 3), 0, nil},
+			{fetchAt(1, 3, 2, 3), 2, nil},
+			{fetchAt(1, 3, 3, 3), 3, nil},
+		}},
+		{"a leader that is alone in sync commits at once", testLeader(0, 0, 1, 1), []leaderStep{
+			{event{kind: appended, now: at(0), logEnd: 3}, 3, nil},
+		}},
+		{"nothing is committed with fewer than min.insync.replicas", testLeader(0, 0, 2, 1), []leaderStep{
+			{event{kind: appended, now: at(0), logEnd: 3}, 0, nil},
+			{event{kind: minInSyncChanged, now: at(0), minInSync: 1}, 3, nil},
+		}},
+	})
+}
+
+func TestLeaderShrinksISR(t *testing.T) {
+	runLeaderCases(t, []leaderCase{
+		{"a follower that stays behind leaves the ISR, which counts until the controller has agreed", testLeader(0, 0, 1, 1, 2, 3), []leaderStep{
+			{event{kind: appended, now: at(0), logEnd: 5}, 0, nil},
+			{fetchAt(20, 2, 5, 5), 0, nil},
+			{tickAt(30), 0, nil},
+			{tickAt(31), 0, []int32{1, 2}},
+			{tickAt(32), 0, nil},
+			{event{kind: controllerDecided, now: at(33), partitionEpoch: 1, isr: []int32{1, 2}, replicas: []int32{1, 2, 3}, minInSync: 1}, 5, nil},
+		}},
+		{"a follower that has closed its connection leaves the ISR if it lacks records", testLeader(0, 0, 2, 1, 2, 3), []leaderStep{
+			{fetchAt(0, 2, 0, 0), 0, nil},
+			{fetchAt(0, 3, 0, 0), 0, nil},
+			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
+			{tickAt(10), 0, nil},
+			{event{kind: appended, now: at(11), logEnd: 5}, 0, nil},
+			{fetchAt(11, 2, 5, 5), 0, nil},
+			{tickAt(11), 0, nil},
+			{tickAt(12), 0, []int32{1, 2}},
+			{event{kind: controllerDecided, now: at(12), partitionEpoch: 1, isr: []int32{1, 2}, replicas: []int32{1, 2, 3}, minInSync: 2}, 5, nil},
+			{tickAt(13), 5, nil},
+			{fetchAt(14, 3, 0, 5), 5, nil},
+			{fetchAt(14, 3, 5, 5), 5, []int32{1, 2, 3}},
+		}},
+		{"a follower that has reconnected stays", testLeader(0, 0, 1, 1, 3), []leaderStep{
+			{fetchAt(0, 3, 0, 0), 0, nil},
+			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
+			{fetchAt(1, 3, 0, 0), 0, nil},
+			{event{kind: appended, now: at(2), logEnd: 5}, 0, nil},
+			{tickAt(10), 0, nil},
+		}},
+		{"a disconnected follower stays if too few would be left", testLeader(0, 0, 2, 1, 3), []leaderStep{
+			{fetchAt(0, 3, 0, 0), 0, nil},
+			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
+			{event{kind: appended, now: at(1), logEnd: 5}, 0, nil},
+			{tickAt(10), 0, nil},
+		}},
+		{"only one of two disconnected followers leaves if the ISR needs the other", testLeader(0, 0, 2, 1, 2, 3), []leaderStep{
+			{fetchAt(0, 2, 0, 0), 0, nil},
+			{fetchAt(0, 3, 0, 0), 0, nil},
+			{event{kind: disconnected, now: at(1), broker: 2}, 0, nil},
+			{event{kind: disconnected, now: at(1), broker: 3}, 0, nil},
+			{event{kind: appended, now: at(1), logEnd: 5}, 0, nil},
+			{tickAt(10), 0, []int32{1, 3}},
+			{event{kind: controllerDecided, now: at(10), partitionEpoch: 1, isr: []int32{1, 3}, replicas: []int32{1, 2, 3}, minInSync: 2}, 0, nil},
+			{tickAt(20), 0, nil},
+			{tickAt(40), 0, []int32{1}},
+		}},
+		{"a quiet follower that has everything stays", testLeader(0, 0, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 2, 0, 0), 0, nil},
+			{tickAt(1000), 0, nil},
+		}},
+		{"a follower that lost committed records leaves the ISR", testLeader(10, 10, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 2, 6, 10), 10, []int32{1}},
+		}},
+	})
+}
+
+func TestLeaderExpandsISR(t *testing.T) {
+	runLeaderCases(t, []leaderCase{
+		{"a follower that has caught up joins, and counts from the proposal on", testLeader(10, 10, 1, 1), []leaderStep{
+			{fetchAt(1, 2, 4, 10), 10, nil},
+			{fetchAt(1, 2, 10, 10), 10, []int32{1, 2}},
+			{event{kind: appended, now: at(2), logEnd: 12}, 10, nil},
+			{event{kind: proposalRefused, now: at(100), partitionEpoch: 0}, 12, nil},
+		}},
+		{"a follower joins only when it has the start of the leader epoch", testLeader(10, 4, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 3, 5, 10), 4, nil},
+			{fetchAt(2, 3, 10, 10), 4, []int32{1, 2, 3}},
+		}},
+		{"a follower that is not registered does not join", testLeader(0, 0, 1, 1), []leaderStep{
+			{event{kind: fetched, now: at(1), broker: 2, brokerEpoch: -1}, 0, nil},
+		}},
+		{"a follower that the controller has removed joins by its next fetch alone", testLeader(10, 10, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 2, 10, 10), 10, nil},
+			{isrDecidedAt(2, 1), 10, nil},
+			{tickAt(3), 10, nil},
+			{event{kind: fetched, now: at(4), asked: at(1), broker: 2, brokerEpoch: 7, offset: 10, logEnd: 10}, 10, nil}, // it has waited here
+			{tickAt(5), 10, nil},
+			{fetchAt(6, 2, 10, 10), 10, []int32{1, 2}},
+		}},
+		{"a removed follower does not hold back the high watermark", testLeader(10, 10, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 2, 10, 10), 10, nil},
+			{isrDecidedAt(2, 1), 10, nil},
+			{event{kind: appended, now: at(2), logEnd: 12}, 12, nil},
+		}},
+		{"a follower that is back holds the high watermark only after it has caught up once", testLeader(10, 10, 1, 1, 2), []leaderStep{
+			{fetchAt(1, 2, 10, 10), 10, nil},
+			{isrDecidedAt(2, 1), 10, nil},
+			{event{kind: appended, now: at(2), logEnd: 20}, 20, nil},
+			{fetchAt(3, 2, 10, 20), 20, nil},
+			{event{kind: appended, now: at(3), logEnd: 22}, 22, nil},
+			{fetchAt(4, 2, 20, 22), 22, nil},
+			{event{kind: appended, now: at(4), logEnd: 24}, 22, nil},
+			{fetchAt(5, 2, 22, 24), 22, []int32{1, 2}},
+		}},
+		{"a follower that registers again with an empty disk does not hold back the high watermark", testLeader(10, 10, 1, 1), []leaderStep{
+			{event{kind: fetched, now: at(1), broker: 2, brokerEpoch: -1, offset: 10, logEnd: 10}, 10, nil},
+			{fetchAt(3, 2, 0, 10), 10, nil},
+			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
+		}},
+		{"a follower that reconnects with an empty disk does not hold back the high watermark", testLeader(10, 10, 1, 1), []leaderStep{
+			{fetchAt(1, 2, 10, 10), 10, []int32{1, 2}},
+			{event{kind: proposalRefused, now: at(1), partitionEpoch: 0}, 10, nil},
+			{event{kind: disconnected, now: at(2), broker: 2}, 10, nil},
+			{fetchAt(3, 2, 0, 10), 10, nil},
+			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
+		}},
+	})
 }
 
 // With metadata in ZooKeeper a leader that is not the controller does not know the epochs of other brokers' registrations, so every live

@@ -151,6 +151,16 @@ func changesOf(msg kmsg.Request) []audit.Change {
 	add := func(resource, what string) {
 		changes = append(changes, audit.Change{Resource: resource, What: prefix + what})
 	}
+	// At most one of these knows the type of msg.
+	addClusterChanges(msg, add)
+	addTopicChanges(msg, add)
+	addSecurityChanges(msg, add)
+	addGroupChanges(msg, add)
+	return changes
+}
+
+// addClusterChanges describes requests that change nodes, settings, features or the placement of replicas.
+func addClusterChanges(msg kmsg.Request, add func(resource, what string)) {
 	switch req := msg.(type) {
 	case *kmsg.AlterReplicaLogDirsRequest:
 		for _, d := range req.Dirs {
@@ -167,6 +177,41 @@ func changesOf(msg kmsg.Request) []audit.Change {
 		add(fmt.Sprint("Controller:", req.ControllerID), "unregister")
 	case *kmsg.RemoveRaftVoterRequest:
 		add(fmt.Sprint("Controller:", req.VoterID), "remove from the voters")
+	case *kmsg.AlterConfigsRequest:
+		for _, res := range req.Resources {
+			add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "replace settings")
+			for _, c := range res.Configs {
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "set "+settingText(res.ResourceType, c.Name, c.Value))
+			}
+		}
+	case *kmsg.IncrementalAlterConfigsRequest:
+		for _, res := range req.Resources {
+			for _, c := range res.Configs {
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), fmt.Sprintf("%v %s", c.Op, settingText(res.ResourceType, c.Name, c.Value)))
+			}
+		}
+	case *kmsg.UpdateFeaturesRequest:
+		for _, f := range req.FeatureUpdates {
+			add("Feature:"+f.Feature, "level="+strconv.Itoa(int(f.MaxVersionLevel)))
+		}
+	case *kmsg.AlterPartitionAssignmentsRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p.Partition), fmt.Sprintf("reassign to %v", p.Replicas))
+			}
+		}
+	case *kmsg.ElectLeadersRequest:
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("elect leader, type %d", req.ElectionType))
+			}
+		}
+	}
+}
+
+// addTopicChanges describes requests that change topics or their records.
+func addTopicChanges(msg kmsg.Request, add func(resource, what string)) {
+	switch req := msg.(type) {
 	case *kmsg.CreateTopicsRequest:
 		for _, t := range req.Topics {
 			add("Topic:"+t.Topic, "create, partitions="+strconv.Itoa(int(t.NumPartitions)))
@@ -192,19 +237,24 @@ func changesOf(msg kmsg.Request) []audit.Change {
 				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p.Partition), fmt.Sprintf("delete records before offset %d", p.Offset))
 			}
 		}
-	case *kmsg.AlterConfigsRequest:
-		for _, res := range req.Resources {
-			add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "replace settings")
-			for _, c := range res.Configs {
-				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "set "+settingText(res.ResourceType, c.Name, c.Value))
+	case *kmsg.WriteTxnMarkersRequest:
+		for _, m := range req.Markers {
+			what := "abort"
+			if m.Committed {
+				what = "commit"
+			}
+			for _, t := range m.Topics {
+				for _, p := range t.Partitions {
+					add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("%s the transaction of producer %d, epoch %d", what, m.ProducerID, m.ProducerEpoch))
+				}
 			}
 		}
-	case *kmsg.IncrementalAlterConfigsRequest:
-		for _, res := range req.Resources {
-			for _, c := range res.Configs {
-				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), fmt.Sprintf("%v %s", c.Op, settingText(res.ResourceType, c.Name, c.Value)))
-			}
-		}
+	}
+}
+
+// addSecurityChanges describes requests that change ACLs, credentials, delegation tokens or quotas.
+func addSecurityChanges(msg kmsg.Request, add func(resource, what string)) {
+	switch req := msg.(type) {
 	case *kmsg.CreateACLsRequest:
 		for i := range req.Creations {
 			c := &req.Creations[i]
@@ -253,18 +303,12 @@ func changesOf(msg kmsg.Request) []audit.Change {
 				add(entity, what)
 			}
 		}
-	case *kmsg.WriteTxnMarkersRequest:
-		for _, m := range req.Markers {
-			what := "abort"
-			if m.Committed {
-				what = "commit"
-			}
-			for _, t := range m.Topics {
-				for _, p := range t.Partitions {
-					add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("%s the transaction of producer %d, epoch %d", what, m.ProducerID, m.ProducerEpoch))
-				}
-			}
-		}
+	}
+}
+
+// addGroupChanges describes requests that delete groups or change their offsets.
+func addGroupChanges(msg kmsg.Request, add func(resource, what string)) {
+	switch req := msg.(type) {
 	case *kmsg.DeleteGroupsRequest:
 		for _, g := range req.Groups {
 			add("Group:"+g, "delete")
@@ -283,24 +327,7 @@ func changesOf(msg kmsg.Request) []audit.Change {
 		for _, t := range req.Topics {
 			add("Group:"+req.GroupID, "delete offsets of "+t.Topic)
 		}
-	case *kmsg.UpdateFeaturesRequest:
-		for _, f := range req.FeatureUpdates {
-			add("Feature:"+f.Feature, "level="+strconv.Itoa(int(f.MaxVersionLevel)))
-		}
-	case *kmsg.AlterPartitionAssignmentsRequest:
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions {
-				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p.Partition), fmt.Sprintf("reassign to %v", p.Replicas))
-			}
-		}
-	case *kmsg.ElectLeadersRequest:
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions {
-				add(fmt.Sprintf("Topic:%s-%d", t.Topic, p), fmt.Sprintf("elect leader, type %d", req.ElectionType))
-			}
-		}
 	}
-	return changes
 }
 
 // onlyValidates reports whether the request has the field ValidateOnly, and that is set.

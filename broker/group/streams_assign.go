@@ -10,106 +10,153 @@ import (
 // argument standbys is the number of standby replicas for each stateful task. Two members of the same process never get the
 // same task.
 func (sg *streamsGroup) assignTasks(standbys int) {
-	members := make([]*streamsMember, 0, len(sg.members))
-	for _, id := range sortedKeys(sg.members) {
-		members = append(members, sg.members[id])
-	}
-	if len(members) == 0 {
+	if len(sg.members) == 0 {
 		return
 	}
-	next := make(map[*streamsMember]*streamsTasks, len(members))
-	hasState := map[taskID][]*streamsMember{}
-	for _, m := range members {
-		tasks := newTasks()
-		next[m] = &tasks
-		for t := range m.target.standby {
-			hasState[t] = append(hasState[t], m)
-		}
-	}
-	tasks := sg.allTasks()
+	a := newTaskAssignment(sg)
+	a.keepCurrentOwners()
+	a.placeUnowned()
+	a.levelLoads()
+	a.placeStandbys(standbys, sg.topology.statefulSubtopologies())
+	a.commit()
+}
 
-	index, order := make(map[*streamsMember]int, len(members)), make([]int, len(members))
-	for i, m := range members {
-		index[m], order[i] = i, i
+// taskAssignment is a target assignment under construction. Moving a stateful task means restoring its state, so each step
+// moves as little as it can. The members keep their previous targets until commit.
+type taskAssignment struct {
+	members []*streamsMember       // sorted by id, so that the result does not depend on the order of a map; never empty
+	tasks   []taskID               // all tasks of the topology, sorted
+	index   map[*streamsMember]int // the position in members
+
+	next  map[*streamsMember]*streamsTasks // the new target of each member
+	owner map[taskID]*streamsMember        // Invariant: owner[t] == m exactly if next[m].active has t.
+	loads *loadHeap                        // Invariant: the load of index[m] is len(next[m].active).
+}
+
+func newTaskAssignment(sg *streamsGroup) *taskAssignment {
+	count := len(sg.members)
+	a := &taskAssignment{
+		members: make([]*streamsMember, count),
+		tasks:   sg.allTasks(),
+		index:   make(map[*streamsMember]int, count),
+		next:    make(map[*streamsMember]*streamsTasks, count),
 	}
-	active, loads := make(map[taskID]*streamsMember, len(tasks)), newLeastLoaded(make([]int, len(members)), order)
-	give := func(t taskID, m *streamsMember) {
-		next[m].active[t], active[t] = struct{}{}, m
-		loads.addLoad(index[m], 1)
+	positions := make([]int, count)
+	for i, id := range sortedKeys(sg.members) {
+		m := sg.members[id]
+		tasks := newTasks()
+		a.members[i] = m
+		a.index[m] = i
+		a.next[m] = &tasks
+		positions[i] = i
 	}
-	most := (len(tasks) + len(members) - 1) / len(members)
-	for _, m := range members {
+	a.owner = make(map[taskID]*streamsMember, len(a.tasks))
+	a.loads = newLeastLoaded(make([]int, count), positions)
+	return a
+}
+
+// assignActive makes m the owner of t. No other member may have t as an active task.
+func (a *taskAssignment) assignActive(t taskID, m *streamsMember) {
+	a.next[m].active[t] = struct{}{}
+	a.owner[t] = m
+	a.loads.addLoad(a.index[m], 1)
+}
+
+func (a *taskAssignment) activeCount(m *streamsMember) int { return len(a.next[m].active) }
+
+func (a *taskAssignment) leastLoaded() *streamsMember { return a.members[a.loads.first()] }
+
+// keepCurrentOwners leaves each task that is still in the topology with the member whose previous target has it.
+func (a *taskAssignment) keepCurrentOwners() {
+	for _, m := range a.members {
 		for _, t := range m.target.active.sorted() {
-			if _, wanted := slices.BinarySearchFunc(tasks, t, taskID.compare); wanted && active[t] == nil {
-				give(t, m)
+			if _, exists := slices.BinarySearchFunc(a.tasks, t, taskID.compare); exists && a.owner[t] == nil {
+				a.assignActive(t, m)
 			}
 		}
 	}
-	for _, t := range tasks {
-		if active[t] != nil {
+}
+
+// placeUnowned gives each task without an owner to a member that has a standby copy of it and less than its fair share of
+// tasks, or else to the least loaded member. Afterwards every task has an owner.
+func (a *taskAssignment) placeUnowned() {
+	standbyHolders := map[taskID][]*streamsMember{}
+	for _, m := range a.members {
+		for t := range m.target.standby {
+			standbyHolders[t] = append(standbyHolders[t], m)
+		}
+	}
+	fairShare := (len(a.tasks) + len(a.members) - 1) / len(a.members)
+	for _, t := range a.tasks {
+		if a.owner[t] != nil {
 			continue
 		}
 		var to *streamsMember
-		for _, m := range hasState[t] {
-			if n := len(next[m].active); n < most && (to == nil || n < len(next[to].active)) {
+		for _, m := range standbyHolders[t] {
+			if n := a.activeCount(m); n < fairShare && (to == nil || n < a.activeCount(to)) {
 				to = m
 			}
 		}
 		if to == nil {
-			to = members[loads.first()]
+			to = a.leastLoaded()
 		}
-		give(t, to)
+		a.assignActive(t, to)
 	}
-	// Move tasks from members that have more to members that have fewer. Tasks with the highest partition numbers move
-	// first, so that tasks of different subtopologies with the same partition number tend to stay together.
-	last := slices.Clone(tasks)
-	slices.SortStableFunc(last, func(a, b taskID) int { return cmp.Compare(b.partition, a.partition) })
+}
+
+// levelLoads moves tasks to the least loaded member until the counts of active tasks differ by at most one. Tasks with the
+// highest partition numbers move first, so that tasks of different subtopologies with the same partition number tend to
+// stay together.
+func (a *taskAssignment) levelLoads() {
+	candidates := slices.Clone(a.tasks)
+	slices.SortStableFunc(candidates, func(x, y taskID) int { return cmp.Compare(y.partition, x.partition) })
 	for moved := true; moved; {
 		moved = false
-		for _, t := range last {
-			if from, to := active[t], members[loads.first()]; len(next[from].active) > len(next[to].active)+1 {
-				delete(next[from].active, t)
-				loads.addLoad(index[from], -1)
-				give(t, to)
+		for _, t := range candidates {
+			if from, to := a.owner[t], a.leastLoaded(); a.activeCount(from) > a.activeCount(to)+1 {
+				delete(a.next[from].active, t)
+				a.loads.addLoad(a.index[from], -1)
+				a.assignActive(t, to)
 				moved = true
 			}
 		}
 	}
-	sg.assignStandbys(standbys, tasks, members, next, active)
-	for _, m := range members {
-		m.target = *next[m]
-	}
 }
 
-func (sg *streamsGroup) assignStandbys(standbys int, tasks []taskID, members []*streamsMember, next map[*streamsMember]*streamsTasks, active map[taskID]*streamsMember) {
-	stateful := sg.topology.statefulSubtopologies()
-	for _, t := range tasks {
+// placeStandbys gives each task of a stateful subtopology up to count standby copies, each in another process.
+func (a *taskAssignment) placeStandbys(count int, stateful map[string]bool) {
+	for _, t := range a.tasks {
 		if !stateful[t.subtopology] {
 			continue
 		}
-		used := map[string]bool{active[t].processID: true}
-		for range standbys {
+		usedProcesses := map[string]bool{a.owner[t].processID: true}
+		for range count {
 			var best *streamsMember
-			better := func(m *streamsMember) bool {
-				if best == nil {
-					return true
-				}
-				has, bestHas := m.target.has(t), best.target.has(t)
-				if has != bestHas {
-					return has
-				}
-				return len(next[m].standby) < len(next[best].standby)
-			}
-			for _, m := range members {
-				if !used[m.processID] && better(m) {
+			for _, m := range a.members {
+				if !usedProcesses[m.processID] && (best == nil || a.isBetterStandby(t, m, best)) {
 					best = m
 				}
 			}
 			if best == nil {
 				break // there are too few processes for more standbys
 			}
-			next[best].standby[t], used[best.processID] = struct{}{}, true
+			a.next[best].standby[t] = struct{}{}
+			usedProcesses[best.processID] = true
 		}
+	}
+}
+
+// isBetterStandby prefers the member whose previous target has t, and then the member with fewer standby tasks.
+func (a *taskAssignment) isBetterStandby(t taskID, m, other *streamsMember) bool {
+	if has := m.target.has(t); has != other.target.has(t) {
+		return has
+	}
+	return len(a.next[m].standby) < len(a.next[other].standby)
+}
+
+func (a *taskAssignment) commit() {
+	for _, m := range a.members {
+		m.target = *a.next[m]
 	}
 }
 

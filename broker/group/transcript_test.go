@@ -328,6 +328,13 @@ func (s *script) request(name string, a args) kmsg.Request {
 		}
 		req.Version = version
 		return req
+	}
+	return s.offsetOrAdminRequest(name, version, a)
+}
+
+// offsetOrAdminRequest builds the requests that do not change the membership of a group. It returns nil for an unknown name.
+func (s *script) offsetOrAdminRequest(name string, version int16, a args) kmsg.Request {
+	switch name {
 	case "commit":
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.Group, req.MemberID, req.InstanceID = a["g"], s.member(a), optional(a, "i")
@@ -478,31 +485,7 @@ func showResponse(resp kmsg.Response) string {
 			}
 		}
 	case *kmsg.OffsetFetchResponse:
-		if r.Version < 8 {
-			fmt.Fprintln(&b, showCode(r.ErrorCode))
-			var lines []string
-			for _, t := range r.Topics {
-				for _, p := range t.Partitions {
-					lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
-				}
-			}
-			slices.Sort(lines)
-			b.WriteString(strings.Join(lines, ""))
-			break
-		}
-		groups := slices.Clone(r.Groups)
-		slices.SortFunc(groups, func(x, y kmsg.OffsetFetchResponseGroup) int { return strings.Compare(x.Group, y.Group) })
-		for _, g := range groups {
-			fmt.Fprintf(&b, "%s %s\n", g.Group, showCode(g.ErrorCode))
-			var lines []string
-			for _, t := range g.Topics {
-				for _, p := range t.Partitions {
-					lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
-				}
-			}
-			slices.Sort(lines)
-			b.WriteString(strings.Join(lines, ""))
-		}
+		b.WriteString(showOffsetFetch(r))
 	case *kmsg.OffsetDeleteResponse:
 		fmt.Fprintln(&b, showCode(r.ErrorCode))
 		var lines []string
@@ -539,6 +522,36 @@ func showResponse(resp kmsg.Response) string {
 		}
 	default:
 		fmt.Fprintf(&b, "%T\n", resp)
+	}
+	return b.String()
+}
+
+func showOffsetFetch(r *kmsg.OffsetFetchResponse) string {
+	var b strings.Builder
+	if r.Version < 8 {
+		fmt.Fprintln(&b, showCode(r.ErrorCode))
+		var lines []string
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
+			}
+		}
+		slices.Sort(lines)
+		b.WriteString(strings.Join(lines, ""))
+		return b.String()
+	}
+	groups := slices.Clone(r.Groups)
+	slices.SortFunc(groups, func(x, y kmsg.OffsetFetchResponseGroup) int { return strings.Compare(x.Group, y.Group) })
+	for _, g := range groups {
+		fmt.Fprintf(&b, "%s %s\n", g.Group, showCode(g.ErrorCode))
+		var lines []string
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
+			}
+		}
+		slices.Sort(lines)
+		b.WriteString(strings.Join(lines, ""))
 	}
 	return b.String()
 }

@@ -135,6 +135,8 @@ func (s *Store) serverID() raft.ServerID { return nameOf(s.opts.NodeID, s.opts.D
 // isAlone reports whether this node is the whole cluster, according to the log.
 func (s *Store) isAlone() bool { return s.alone.Load() }
 
+// openRaft opens the log and the snapshots, and starts Raft on them. A node without Raft state first founds or finds its
+// cluster. After an error the log is closed and Raft is stopped.
 func (s *Store) openRaft(ctx context.Context) (err error) {
 	if err := s.makeDir(); err != nil {
 		return err
@@ -178,27 +180,10 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	}
 	s.inCluster.Store(existing)
 	s.connect(logger)
-	if s.links != nil && !existing {
-		if s.opts.Inherited != nil {
-			if s.inherited, err = s.opts.Inherited(); err != nil {
-				return err
-			}
-		}
-		s.links.start()
-	}
 	founded := false
 	if !existing {
-		voters := []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: s.transport.LocalAddr()}}
-		if s.links != nil {
-			if voters, err = s.findCluster(ctx); err != nil {
-				return err
-			}
-		}
-		if founded = voters != nil; founded {
-			if err := s.bootstrap(config, snapshots, raft.Configuration{Servers: voters}); err != nil {
-				return err
-			}
-			s.inCluster.Store(true)
+		if founded, err = s.foundOrFindCluster(ctx, config, snapshots); err != nil {
+			return err
 		}
 	}
 	s.raft, err = newRaft(config, s.machine, watchedLog{s.log, s.meta, s.fail}, &watchedStable{StableStore: s.log, failed: s.fail}, snapshots, s.transport)
@@ -238,6 +223,31 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		return s.raft.ReloadConfig(reload)
 	}
 	return nil
+}
+
+// foundOrFindCluster runs on a node that has no Raft state. It reports whether the node has founded a cluster, by writing
+// the first list of voters. If it has not, the cluster exists already, and its leader will send that list.
+func (s *Store) foundOrFindCluster(ctx context.Context, config *raft.Config, snapshots raft.SnapshotStore) (founded bool, err error) {
+	voters := []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: s.transport.LocalAddr()}}
+	if s.links != nil {
+		if s.opts.Inherited != nil {
+			if s.inherited, err = s.opts.Inherited(); err != nil {
+				return false, err
+			}
+		}
+		s.links.start()
+		if voters, err = s.findCluster(ctx); err != nil {
+			return false, err
+		}
+	}
+	if voters == nil {
+		return false, nil
+	}
+	if err := s.bootstrap(config, snapshots, raft.Configuration{Servers: voters}); err != nil {
+		return false, err
+	}
+	s.inCluster.Store(true)
+	return true, nil
 }
 
 // makeDir creates the directory and denies access to other users, even if an earlier version created it. Its files contain

@@ -74,18 +74,7 @@ func run() error {
 		return errors.New("-fill is 0.001 at least")
 	}
 	if *list {
-		for _, s := range scenarios {
-			fmt.Printf("%-16s %s\n", s.name, s.about)
-		}
-		for _, s := range clusterScenarios {
-			fmt.Printf("%-16s %s (-cluster)\n", s.name, s.about)
-		}
-		for _, s := range changeScenarios {
-			fmt.Printf("%-16s %s (-cluster -only %[1]s)\n", s.name, s.about)
-		}
-		for _, s := range zooKeeperScenarios {
-			fmt.Printf("%-16s %s (-cluster -zookeeper)\n", s.name, s.about)
-		}
+		listScenarios()
 		return nil
 	}
 	cache, err := peers.OpenCache(os.Stderr)
@@ -144,9 +133,28 @@ func run() error {
 	if *out == "" {
 		return nil
 	}
+	return writeFigures(*out, &t)
+}
+
+func listScenarios() {
+	for _, s := range scenarios {
+		fmt.Printf("%-16s %s\n", s.name, s.about)
+	}
+	for _, s := range clusterScenarios {
+		fmt.Printf("%-16s %s (-cluster)\n", s.name, s.about)
+	}
+	for _, s := range changeScenarios {
+		fmt.Printf("%-16s %s (-cluster -only %[1]s)\n", s.name, s.about)
+	}
+	for _, s := range zooKeeperScenarios {
+		fmt.Printf("%-16s %s (-cluster -zookeeper)\n", s.name, s.about)
+	}
+}
+
+func writeFigures(path string, t *table) error {
 	data, err := json.MarshalIndent(t.figures, "", "  ")
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(*out, append(data, '\n'), 0o644)
+	return os.WriteFile(path, append(data, '\n'), 0o644)
 }

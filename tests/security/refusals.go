@@ -76,25 +76,46 @@ func onWire(f func(w *world, c *wire) error) func(*world, *row) error {
 }
 
 func refusalCases(principals []*principal) []refusalCase {
-	var all []refusalCase
-	add := func(row, name, want string, f func(w *world, c *wire) error) {
-		all = append(all, refusalCase{row: row, column: columnOf[name], name: name, want: want, run: onWire(f)})
-	}
-	who := map[string]*principal{}
+	byName := map[string]*principal{}
 	for _, p := range principals {
-		who[p.name] = p
+		byName[p.name] = p
 	}
-	add("PLAIN", "no login at all", "closed", func(w *world, c *wire) error { return c.served() })
-	add("PLAIN", "mechanism that is not enabled", "33 handshake", func(w *world, c *wire) error { return c.handshake("CRAM-MD5") })
-	add("PLAIN", "wrong password", badPassword, func(w *world, c *wire) error { return c.plain("", "plain-user", "wrong") })
-	add("PLAIN", "unknown user", badPassword, func(w *world, c *wire) error { return c.plain("", "nobody", "wrong") })
-	add("PLAIN", "acts for another", otherThanI, func(w *world, c *wire) error { return c.plain("admin", "plain-user", "plain secret") })
-	add("PLAIN", "empty password", "58 Authentication failed: password not specified", func(w *world, c *wire) error { return c.plain("", "plain-user", "") })
+	var all refusalList
+	all.addPlainCases()
+	all.addSCRAMCases(byName)
+	all.addDelegationTokenCases(byName)
+	all.addKerberosCases()
+	all.addBearerCases()
+	all.addCertificateCases()
+	all = append(all, refusalCase{row: "", column: "replayed", name: "recorded connection, sent again", want: "closed", run: (*world).replay})
+	for i := range all {
+		all[i].apache = apacheDiffers[all[i].name]
+	}
+	return all
+}
+
+// refusalList collects the cases, one mechanism after the other.
+type refusalList []refusalCase
+
+func (all *refusalList) add(row, name, want string, f func(w *world, c *wire) error) {
+	*all = append(*all, refusalCase{row: row, column: columnOf[name], name: name, want: want, run: onWire(f)})
+}
+
+func (all *refusalList) addPlainCases() {
+	all.add("PLAIN", "no login at all", "closed", func(w *world, c *wire) error { return c.served() })
+	all.add("PLAIN", "mechanism that is not enabled", "33 handshake", func(w *world, c *wire) error { return c.handshake("CRAM-MD5") })
+	all.add("PLAIN", "wrong password", badPassword, func(w *world, c *wire) error { return c.plain("", "plain-user", "wrong") })
+	all.add("PLAIN", "unknown user", badPassword, func(w *world, c *wire) error { return c.plain("", "nobody", "wrong") })
+	all.add("PLAIN", "acts for another", otherThanI, func(w *world, c *wire) error { return c.plain("admin", "plain-user", "plain secret") })
+	all.add("PLAIN", "empty password", "58 Authentication failed: password not specified", func(w *world, c *wire) error { return c.plain("", "plain-user", "") })
+}
+
+func (all *refusalList) addSCRAMCases(byName map[string]*principal) {
 	for _, name := range []string{"scram-256", "scram-512"} {
-		mechanism, p := map[string]string{"scram-256": "SCRAM-SHA-256", "scram-512": "SCRAM-SHA-512"}[name], who[name]
+		mechanism, p := map[string]string{"scram-256": "SCRAM-SHA-256", "scram-512": "SCRAM-SHA-512"}[name], byName[name]
 		wrong := badCredentials(mechanism)
 		try := func(name, want string, change func(s *scramTry)) {
-			add(mechanism, name, want, func(w *world, c *wire) error {
+			all.add(mechanism, name, want, func(w *world, c *wire) error {
 				s := &scramTry{mechanism: mechanism, user: p.name, password: p.password}
 				change(s)
 				return c.scram(s)
@@ -108,17 +129,20 @@ func refusalCases(principals []*principal) []refusalCase {
 		try("tampered proof", wrong, func(s *scramTry) { s.proof = func(b []byte) { b[0] ^= 1 } })
 		try("wrong nonce", wrong, func(s *scramTry) { s.nonce = func(n string) string { return n[:len(n)-1] } })
 		try("acts for another", otherThanI, func(s *scramTry) { s.authzid = "admin" })
-		add(mechanism, "replayed login", wrong, func(w *world, c *wire) error {
+		all.add(mechanism, "replayed login", wrong, func(w *world, c *wire) error {
 			return replayed(w, c, scramTry{mechanism: mechanism, user: p.name, password: p.password})
 		})
 	}
+}
+
+func (all *refusalList) addDelegationTokenCases(byName map[string]*principal) {
 	token := func(name string, change func(s *scramTry)) {
-		add("delegation token", name, badCredentials("SCRAM-SHA-256"), func(w *world, c *wire) error {
+		all.add("delegation token", name, badCredentials("SCRAM-SHA-256"), func(w *world, c *wire) error {
 			life := time.Hour
 			if name == "expired token" {
 				life = 2 * time.Second
 			}
-			id, hmac, err := w.delegationToken(who["token-owner"], life)
+			id, hmac, err := w.delegationToken(byName["token-owner"], life)
 			if err != nil {
 				return err
 			}
@@ -136,16 +160,18 @@ func refusalCases(principals []*principal) []refusalCase {
 	token("token as a user", func(s *scramTry) { s.token = false })
 	token("user as a token", func(s *scramTry) { s.user, s.password = "token-owner", "owner secret" })
 
-	add("delegation token", "replayed login", badCredentials("SCRAM-SHA-256"), func(w *world, c *wire) error {
-		id, hmac, err := w.delegationToken(who["token-owner"], time.Hour)
+	all.add("delegation token", "replayed login", badCredentials("SCRAM-SHA-256"), func(w *world, c *wire) error {
+		id, hmac, err := w.delegationToken(byName["token-owner"], time.Hour)
 		if err != nil {
 			return err
 		}
 		return replayed(w, c, scramTry{mechanism: "SCRAM-SHA-256", user: id, password: hmac, token: true})
 	})
+}
 
+func (all *refusalList) addKerberosCases() {
 	krb := func(name, want string, first func(w *world, c *wire) (*ticket, error), authzid string) {
-		add("GSSAPI", name, want, func(w *world, c *wire) error {
+		all.add("GSSAPI", name, want, func(w *world, c *wire) error {
 			t, err := first(w, c)
 			if err != nil {
 				return err
@@ -174,7 +200,7 @@ func refusalCases(principals []*principal) []refusalCase {
 		}
 		return t, err
 	}, "")
-	add("GSSAPI", "replayed ticket", "closed", func(w *world, c *wire) error {
+	all.add("GSSAPI", "replayed ticket", "closed", func(w *world, c *wire) error {
 		t, err := w.kdc.ask("krb-user", realm, service)
 		if err != nil {
 			return err
@@ -193,11 +219,13 @@ func refusalCases(principals []*principal) []refusalCase {
 		}
 		return c.kerberos(first, t, "")
 	})
-	add("GSSAPI", "garbage", wrong, func(w *world, c *wire) error { return c.kerberos([]byte("`\x03abc"), nil, "") })
+	all.add("GSSAPI", "garbage", wrong, func(w *world, c *wire) error { return c.kerberos([]byte("`\x03abc"), nil, "") })
+}
 
+func (all *refusalList) addBearerCases() {
 	const bad = `58 {"status":"invalid_token"}` // Apache's brokers say no more either
 	jwt := func(name string, token func(i *issuer) string) {
-		add("OAUTHBEARER", name, bad, func(w *world, c *wire) error { return c.bearer("", token(w.issuer)) })
+		all.add("OAUTHBEARER", name, bad, func(w *world, c *wire) error { return c.bearer("", token(w.issuer)) })
 	}
 	changed := func(changes map[string]any) func(*issuer) string {
 		return func(i *issuer) string { return i.token("oauth-user", changes) }
@@ -218,10 +246,10 @@ func refusalCases(principals []*principal) []refusalCase {
 		mine, admin := strings.Split(i.token("oauth-user", nil), "."), strings.Split(i.token("admin", nil), ".")
 		return mine[0] + "." + admin[1] + "." + mine[2]
 	})
-	add("OAUTHBEARER", "acts for another", "58 Authentication failed: Client requested an authorization id (admin) that is different from the token's principal name (oauth-user)",
+	all.add("OAUTHBEARER", "acts for another", "58 Authentication failed: Client requested an authorization id (admin) that is different from the token's principal name (oauth-user)",
 		func(w *world, c *wire) error { return c.bearer("admin", w.issuer.token("oauth-user", nil)) })
 
-	add("OAUTHBEARER", "token replayed after its end", bad, func(w *world, c *wire) error {
+	all.add("OAUTHBEARER", "token replayed after its end", bad, func(w *world, c *wire) error {
 		// Brokers allow for clocks that are 30 s apart: it is good for a last moment.
 		token := w.issuer.token("oauth-user", map[string]any{"iat": time.Now().Add(-time.Hour).Unix(), "exp": time.Now().Add(-27 * time.Second).Unix()})
 		before, err := w.dial(listenerClear, nil)
@@ -235,9 +263,11 @@ func refusalCases(principals []*principal) []refusalCase {
 		time.Sleep(4 * time.Second)
 		return c.bearer("", token)
 	})
+}
 
+func (all *refusalList) addCertificateCases() {
 	certificate := func(name, want string, files string, plaintext bool) {
-		all = append(all, refusalCase{row: "mTLS", column: columnOf[name], name: name, want: want, run: func(w *world, r *row) error {
+		*all = append(*all, refusalCase{row: "mTLS", column: columnOf[name], name: name, want: want, run: func(w *world, r *row) error {
 			listener := r.listener
 			var shown *tls.Certificate
 			if files != "" {
@@ -274,7 +304,7 @@ func refusalCases(principals []*principal) []refusalCase {
 	certificate("certificate without its key", "TLS", "mtls-pem", false)
 	certificate("without TLS", "closed", "", true)
 	// A client that logs in may show a certificate on the TLS listener, and it must be a valid one.
-	all = append(all, refusalCase{row: "", column: "wrong certificate", name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
+	*all = append(*all, refusalCase{row: "", column: "wrong certificate", name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
 		pair, err := tls.LoadX509KeyPair(w.keys.path("stranger.crt"), w.keys.path("stranger.key"))
 		if err != nil {
 			return err
@@ -286,11 +316,6 @@ func refusalCases(principals []*principal) []refusalCase {
 		defer c.Close()
 		return c.handshake(r.mechanism)
 	}})
-	all = append(all, refusalCase{row: "", column: "replayed", name: "recorded connection, sent again", want: "closed", run: (*world).replay})
-	for i := range all {
-		all[i].apache = apacheDiffers[all[i].name]
-	}
-	return all
 }
 
 // of says whether a case belongs to a row.

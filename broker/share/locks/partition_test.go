@@ -127,9 +127,24 @@ func TestPartitionSimulation(t *testing.T) {
 	}
 }
 
-func simulate(t *testing.T, r *rand.Rand) {
+// lockModel drives a Partition with random steps, and keeps the expected state of each record beside it.
+type lockModel struct {
+	t       *testing.T
+	r       *rand.Rand
+	p       *Partition
+	limits  Limits
+	nowMs   int64
+	start   int64    // the first start offset
+	log     []record // by offset
+	batches []Range
+
+	// What the share coordinator would have stored.
+	stored      map[int64]Batch // by offset
+	storedStart int64
+}
+
+func newLockModel(t *testing.T, r *rand.Rand) *lockModel {
 	start := r.Int64N(5)
-	p, nowMs := NewPartition(State{StartOffset: start}), int64(1)
 	limits := Limits{Deliveries: int16(2 + r.IntN(3)), Records: 10 + r.Int64N(100), LockMs: 100}
 	log := make([]record, 300)
 	var batches []Range
@@ -146,140 +161,165 @@ func simulate(t *testing.T, r *rand.Rand) {
 		}
 		batches, at = append(batches, b), b.Last+1
 	}
+	return &lockModel{t: t, r: r, p: NewPartition(State{StartOffset: start}), limits: limits, nowMs: 1, start: start,
+		log: log, batches: batches, stored: map[int64]Batch{}, storedStart: start}
+}
+
+func simulate(t *testing.T, r *rand.Rand) {
+	m := newLockModel(t, r)
 	members := []string{"a", "b", "c"}
-	stored := map[int64]Batch{} // by offset
-	storedStart := start
-	store := func(w *Write) {
-		if w == nil {
-			return
-		}
-		storedStart = max(storedStart, w.StartOffset)
-		for _, b := range w.Batches {
-			for i := b.First; i <= b.Last; i++ {
-				stored[i] = b
-			}
-		}
-	}
-	takeBack := func(which func(*record) bool) {
-		for i := range log {
-			if x := &log[i]; x.state == Acquired && which(x) {
-				x.state = afterRelease(x.deliveries, limits)
-			}
-		}
-	}
-	for step := 0; p.StartOffset() < batches[len(batches)-1].Last+1; step++ {
+	for step := 0; m.p.StartOffset() < m.batches[len(m.batches)-1].Last+1; step++ {
 		if step > 100_000 {
-			t.Fatalf("no end: %+v", p)
+			t.Fatalf("no end: %+v", m.p)
 		}
 		member := members[r.IntN(len(members))]
-		nowMs += r.Int64N(10)
-		store(p.Tick(nowMs, limits))
-		takeBack(func(x *record) bool { return x.lockMs <= nowMs })
+		m.nowMs += r.Int64N(10)
+		m.store(m.p.Tick(m.nowMs, m.limits))
+		m.takeBack(func(x *record) bool { return x.lockMs <= m.nowMs })
 		switch n := r.IntN(20); {
 		case n == 0:
-			store(p.Release(member, limits))
-			takeBack(func(x *record) bool { return x.holder == member })
+			m.store(m.p.Release(member, m.limits))
+			m.takeBack(func(x *record) bool { return x.holder == member })
 		case n == 1 && r.IntN(4) == 0: // another broker leads the partition
-			state := State{StartOffset: storedStart}
-			for i := storedStart; i < int64(len(log)); i++ {
-				if b, ok := stored[i]; ok {
-					state.Batches = append(state.Batches, Batch{i, i, b.State, b.Deliveries})
-				}
-			}
-			p = NewPartition(state)
-			for i := range log {
-				b := stored[int64(i)]
-				if !log[i].state.isFinal() || log[i].exists { // gaps are found again
-					log[i].state, log[i].deliveries = b.State, b.Deliveries
-				}
-			}
+			m.changeLeader()
 		case n < 10:
-			from, ok := p.Next(limits)
-			if !ok {
-				continue
-			}
-			var found []Range
-			for _, b := range batches {
-				if b.Last >= from && len(found) < 5 {
-					found = append(found, b)
-				}
-			}
-			a := Acquisition{Member: member, NowMs: nowMs, From: from, MaxRecords: 1 + r.Int64N(20), Exactly: r.IntN(2) == 0, BatchSize: r.Int64N(5)}
-			acquired, w := p.Acquire(a, found, limits)
-			store(w)
-			count := int64(0)
-			for _, b := range acquired {
-				for i := b.First; i <= b.Last; i++ {
-					x := &log[i]
-					if !x.exists || x.state != Available || b.Deliveries != x.deliveries+1 || i < start {
-						t.Fatalf("%s acquires %d, delivery %d, of %+v", member, i, b.Deliveries, x)
-					}
-					*x = record{true, Acquired, b.Deliveries, member, nowMs + limits.LockMs}
-					count++
-				}
-			}
-			if a.Exactly && count > a.MaxRecords {
-				t.Fatalf("%d records, %d were asked for", count, a.MaxRecords)
-			}
+			m.acquire(member)
 		default:
-			at := r.Int64N(int64(len(log)))
-			a := Acknowledgement{First: at, Last: min(at+r.Int64N(6), int64(len(log))-1)}
-			mine, below := true, a.First < p.StartOffset()
-			for i := a.First; i <= a.Last; i++ {
-				a.Types = append(a.Types, int8(r.IntN(5)))
-				mine = mine && (i < p.StartOffset() || log[i].state == Acquired && log[i].holder == member)
-			}
-			w, err := p.Acknowledge(member, nowMs, []Acknowledgement{a}, limits)
-			if (err == nil) != mine {
-				t.Fatalf("%s acknowledges %+v: %v, but held is %v (below %v)", member, a, err, mine, below)
-			}
-			if err != nil {
-				continue
-			}
-			fails := w != nil && r.IntN(5) == 0
-			before := p.StartOffset()
-			if w != nil {
-				p.Stored(w, !fails)
-				if !fails {
-					store(w)
-				}
-			}
-			for i := max(a.First, before); i <= a.Last; i++ {
-				x := &log[i]
-				switch a.Types[i-a.First] {
-				case Renew:
-					x.lockMs = nowMs + limits.LockMs
-				case Accept:
-					if !fails {
-						x.state = Acknowledged
-					}
-				case Free:
-					if !fails {
-						x.state = afterRelease(x.deliveries, limits)
-					}
-				default:
-					if !fails {
-						x.state = Archived
-					}
-				}
-			}
+			m.acknowledge(member)
 		}
-		at := p.StartOffset()
-		for i := range p.spans {
-			s := &p.spans[i]
-			if s.first != at || s.last < s.first || i > 0 && p.spans[i-1].canJoin(s) {
-				t.Fatalf("spans from %d: %+v", p.StartOffset(), p.spans)
-			}
-			at = s.last + 1
-		}
-		if at != p.end {
-			t.Fatalf("the spans end at %d, not %d: %+v", at, p.end, p.spans)
+		m.checkSpans()
+	}
+	for i := m.start; i < int64(len(m.log)); i++ {
+		if m.log[i].exists && !m.log[i].state.isFinal() {
+			t.Fatalf("%d is %+v in the end", i, m.log[i])
 		}
 	}
-	for i := start; i < int64(len(log)); i++ {
-		if log[i].exists && !log[i].state.isFinal() {
-			t.Fatalf("%d is %+v in the end", i, log[i])
+}
+
+func (m *lockModel) store(w *Write) {
+	if w == nil {
+		return
+	}
+	m.storedStart = max(m.storedStart, w.StartOffset)
+	for _, b := range w.Batches {
+		for i := b.First; i <= b.Last; i++ {
+			m.stored[i] = b
 		}
+	}
+}
+
+func (m *lockModel) takeBack(which func(*record) bool) {
+	for i := range m.log {
+		if x := &m.log[i]; x.state == Acquired && which(x) {
+			x.state = afterRelease(x.deliveries, m.limits)
+		}
+	}
+}
+
+func (m *lockModel) changeLeader() {
+	state := State{StartOffset: m.storedStart}
+	for i := m.storedStart; i < int64(len(m.log)); i++ {
+		if b, ok := m.stored[i]; ok {
+			state.Batches = append(state.Batches, Batch{i, i, b.State, b.Deliveries})
+		}
+	}
+	m.p = NewPartition(state)
+	for i := range m.log {
+		b := m.stored[int64(i)]
+		if !m.log[i].state.isFinal() || m.log[i].exists { // gaps are found again
+			m.log[i].state, m.log[i].deliveries = b.State, b.Deliveries
+		}
+	}
+}
+
+func (m *lockModel) acquire(member string) {
+	t, r := m.t, m.r
+	from, ok := m.p.Next(m.limits)
+	if !ok {
+		return
+	}
+	var found []Range
+	for _, b := range m.batches {
+		if b.Last >= from && len(found) < 5 {
+			found = append(found, b)
+		}
+	}
+	a := Acquisition{Member: member, NowMs: m.nowMs, From: from, MaxRecords: 1 + r.Int64N(20), Exactly: r.IntN(2) == 0, BatchSize: r.Int64N(5)}
+	acquired, w := m.p.Acquire(a, found, m.limits)
+	m.store(w)
+	count := int64(0)
+	for _, b := range acquired {
+		for i := b.First; i <= b.Last; i++ {
+			x := &m.log[i]
+			if !x.exists || x.state != Available || b.Deliveries != x.deliveries+1 || i < m.start {
+				t.Fatalf("%s acquires %d, delivery %d, of %+v", member, i, b.Deliveries, x)
+			}
+			*x = record{true, Acquired, b.Deliveries, member, m.nowMs + m.limits.LockMs}
+			count++
+		}
+	}
+	if a.Exactly && count > a.MaxRecords {
+		t.Fatalf("%d records, %d were asked for", count, a.MaxRecords)
+	}
+}
+
+func (m *lockModel) acknowledge(member string) {
+	t, r := m.t, m.r
+	at := r.Int64N(int64(len(m.log)))
+	a := Acknowledgement{First: at, Last: min(at+r.Int64N(6), int64(len(m.log))-1)}
+	mine, below := true, a.First < m.p.StartOffset()
+	for i := a.First; i <= a.Last; i++ {
+		a.Types = append(a.Types, int8(r.IntN(5)))
+		mine = mine && (i < m.p.StartOffset() || m.log[i].state == Acquired && m.log[i].holder == member)
+	}
+	w, err := m.p.Acknowledge(member, m.nowMs, []Acknowledgement{a}, m.limits)
+	if (err == nil) != mine {
+		t.Fatalf("%s acknowledges %+v: %v, but held is %v (below %v)", member, a, err, mine, below)
+	}
+	if err != nil {
+		return
+	}
+	fails := w != nil && r.IntN(5) == 0
+	before := m.p.StartOffset()
+	if w != nil {
+		m.p.Stored(w, !fails)
+		if !fails {
+			m.store(w)
+		}
+	}
+	for i := max(a.First, before); i <= a.Last; i++ {
+		x := &m.log[i]
+		switch a.Types[i-a.First] {
+		case Renew:
+			x.lockMs = m.nowMs + m.limits.LockMs
+		case Accept:
+			if !fails {
+				x.state = Acknowledged
+			}
+		case Free:
+			if !fails {
+				x.state = afterRelease(x.deliveries, m.limits)
+			}
+		default:
+			if !fails {
+				x.state = Archived
+			}
+		}
+	}
+}
+
+func (m *lockModel) checkSpans() {
+	t := m.t
+	at := m.p.StartOffset()
+	for i := range m.p.spans {
+		s := &m.p.spans[i]
+		if s.first != at || s.last < s.first || i > 0 && m.p.spans[i-1].canJoin(s) {
+			t.Fatalf("spans from %d: %+v", m.p.StartOffset(), m.p.spans)
+		}
+		at = s.last + 1
+	}
+	if at != m.p.end {
+		t.Fatalf("the spans end at %d, not %d: %+v", at, m.p.end, m.p.spans)
 	}
 }
 

@@ -30,6 +30,14 @@ func TestBrowser(t *testing.T) {
 	alice.send("/login")
 	alice.wants("Partitions", "User:alice") // whether something is wrong depends on the machine's disk too
 
+	createAndUseTopic(t, alice, c)
+	watchLag(t, alice, c)
+	browseAndResetOffsets(t, alice)
+	grantRefusedRights(t, b, alice, browser.open(address(b)))
+	checkPhoneLayout(t, alice)
+}
+
+func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.visit("/new-topic")
 	alice.fill("/new-topic", map[string]string{"name": "returns", "partitions": "2", "settings": "retention.ms=86400000"})
 	alice.waitFor("document.querySelector('.command').innerText.includes('topic create returns -p 2 -c retention.ms=86400000')")
@@ -58,8 +66,10 @@ func TestBrowser(t *testing.T) {
 	alice.picture("settings")
 	alice.send("/topics/returns/settings")
 	alice.wants("cleanup.policy", "compact")
+}
 
-	// The page of a group shows by itself how the lag grows and falls.
+// watchLag checks that the page of a group shows, without a reload, how the lag grows and falls.
+func watchLag(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.visit("/group?id=billing")
 	lagBecomes := func(n int) {
 		t.Helper()
@@ -82,7 +92,9 @@ func TestBrowser(t *testing.T) {
 	alice.size(1180, 470, false) // without the test's data directory
 	alice.picture("overview")
 	alice.size(1180, 720, false)
+}
 
+func browseAndResetOffsets(t *testing.T, alice *tab) {
 	// The keyboard reaches the link to the content first, and / the search.
 	alice.visit("/topics")
 	alice.press("Tab", 9)
@@ -117,9 +129,10 @@ func TestBrowser(t *testing.T) {
 	}
 	alice.visit("/brokers")
 	alice.picture("brokers")
+}
 
-	// carol logs in at the provider. She lacks a right, and alice grants it from the list of refusals.
-	carol := browser.open(address(b))
+// grantRefusedRights logs carol in at the provider. She lacks a right, and alice grants it from the list of refusals.
+func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	carol.leave("document.querySelector('.login .button').click()")
 	carol.wants("User:carol")
 	pages := []string{"/", "/topics", "/groups", "/security", "/security/refusals", "/security/explain?principal=User:erik&name=x", "/security/new-user",
@@ -149,8 +162,10 @@ func TestBrowser(t *testing.T) {
 	alice.picture("security")
 	carol.visit("/topics/orders/records")
 	carol.wants("order-")
+}
 
-	// Pages of each kind fit a phone, and each of their fields has a label.
+// checkPhoneLayout checks that pages of each kind fit a phone, and that each of their fields has a label.
+func checkPhoneLayout(t *testing.T, alice *tab) {
 	alice.size(390, 760, true)
 	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing"} {
 		alice.visit(path)

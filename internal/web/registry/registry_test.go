@@ -273,9 +273,28 @@ func TestCallersHaveTheirOwnRights(t *testing.T) {
 	_, err = bob.DeleteSubject(ctx, "orders-value", sr.SoftDelete)
 	wantCode(t, "deleting with the right to delete", err, 0)
 
-	// A user that may read a schema may also read the schemas that it refers to.
+	checkRightsThroughReferences(t, alice, bob, carl, dora)
+
+	data, err := os.ReadFile(record)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"principal":"User:dora"`, `"mechanism":"Basic"`, `"outcome":"failed"`, `barnabas acl create`, `Subject:com.acme.Order`, `"what":"register a schema"`} {
+		if !bytes.Contains(data, []byte(want)) {
+			t.Errorf("the audit record has no %s", want)
+		}
+	}
+	if bytes.Contains(data, []byte("secret")) {
+		t.Error("the audit record has a password")
+	}
+}
+
+// checkRightsThroughReferences checks that a user that may read a schema may also read the schemas that it refers to. Of the
+// users, alice is a super user, bob and dora have rights on the topic orders, and carl has none.
+func checkRightsThroughReferences(t *testing.T, alice, bob, carl, dora *sr.Client) {
+	ctx := t.Context()
 	price := avro(`{"type":"record","name":"Price","fields":[]}`)
-	_, err = alice.RegisterSchema(ctx, "Price", price, -1, -1)
+	_, err := alice.RegisterSchema(ctx, "Price", price, -1, -1)
 	wantCode(t, "a schema for others", err, 0)
 	_, err = bob.SchemaByVersion(ctx, "Price", 1)
 	wantCode(t, "before it is used", err, 40301)
@@ -309,19 +328,6 @@ func TestCallersHaveTheirOwnRights(t *testing.T) {
 	wantCode(t, "a version to which no visible schema refers", err, 40301)
 	_, err = bob.SchemaByVersion(ctx, "Price", -1)
 	wantCode(t, "the same as the latest version", err, 40301)
-
-	data, err := os.ReadFile(record)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{`"principal":"User:dora"`, `"mechanism":"Basic"`, `"outcome":"failed"`, `barnabas acl create`, `Subject:com.acme.Order`, `"what":"register a schema"`} {
-		if !bytes.Contains(data, []byte(want)) {
-			t.Errorf("the audit record has no %s", want)
-		}
-	}
-	if bytes.Contains(data, []byte("secret")) {
-		t.Error("the audit record has a password")
-	}
 }
 
 func TestCertificateIsALogin(t *testing.T) {

@@ -97,8 +97,6 @@ func (s *suite) toolSteps(version string) []step {
 		readerProperty, formatterProperty = "--reader-property", "--formatter-property"
 	}
 	t := []string{"--topic", topic}
-	topicConfig := []string{"--entity-type", "topics", "--entity-name", topic}
-	brokerConfig := []string{"--entity-type", "brokers", "--entity-name", brokerID}
 	var shareGroups []step // while the topic has the records that the console producer has written
 	if strings.HasPrefix(version, "4") {
 		shareGroups = shareSteps(topic, pairs)
@@ -119,23 +117,7 @@ func (s *suite) toolSteps(version string) []step {
 		{name: "fewer-partitions", tool: "kafka-topics", args: cat("--alter", t, "--partitions", "2"), fails: true, want: []string{`(?i)partition`}},
 		{name: "describe-5", tool: "kafka-topics", args: cat("--describe", t), want: []string{`PartitionCount: 5`, `Partition: 4\s`}},
 		{name: "under-replicated", tool: "kafka-topics", args: []string{"--describe", "--under-replicated-partitions"}, lacks: []string{`Topic: ` + topic}},
-		{name: "config-alter", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "max.message.bytes=65536,cleanup.policy=[compact,delete]"), want: []string{`Completed updating config for topic ` + topic}},
-		{name: "config-describe", tool: "kafka-configs", args: cat("--describe", topicConfig), want: []string{
-			`max\.message\.bytes=65536 sensitive=false synonyms=\{DYNAMIC_TOPIC_CONFIG:max\.message\.bytes=65536, (STATIC_BROKER_CONFIG|DEFAULT_CONFIG):message\.max\.bytes=`,
-			`cleanup\.policy=compact,delete`, `retention\.ms=3600000`}},
-		{name: "config-describe-all", tool: "kafka-configs", args: cat("--describe", "--all", topicConfig), want: []string{
-			`compression\.type=producer`, `segment\.bytes=1073741824`, `min\.insync\.replicas=1`, `retention\.bytes=-1`}},
-		{name: "config-bad-value", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "retention.ms=often"), fails: true, want: []string{`(?i)invalid`}},
-		{name: "config-unknown", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "retension.ms=1"), fails: true, want: []string{`(?i)unknown`}},
-		{name: "config-delete", tool: "kafka-configs", args: cat("--alter", topicConfig, "--delete-config", "max.message.bytes,cleanup.policy"), want: []string{`Completed updating`}},
-		{name: "config-deleted", tool: "kafka-configs", args: cat("--describe", topicConfig), want: []string{`retention\.ms=3600000`}, lacks: []string{`max\.message\.bytes=65536`}},
-		{name: "broker-describe-all", tool: "kafka-configs", args: cat("--describe", "--all", brokerConfig), want: []string{`num\.partitions=`, `log\.retention\.hours=168`, `message\.max\.bytes=1048588`}},
-		{name: "broker-alter", tool: "kafka-configs", args: cat("--alter", brokerConfig, "--add-config", "log.cleaner.threads=2"), want: []string{`Completed updating config for broker ` + brokerID}},
-		{name: "broker-altered", tool: "kafka-configs", args: cat("--describe", brokerConfig), want: []string{`log\.cleaner\.threads=2 sensitive=false synonyms=\{DYNAMIC_BROKER_CONFIG:log\.cleaner\.threads=2`}},
-		{name: "broker-restore", tool: "kafka-configs", args: cat("--alter", brokerConfig, "--delete-config", "log.cleaner.threads"), want: []string{`Completed updating`}},
-		{name: "broker-default", tool: "kafka-configs", args: []string{"--alter", "--entity-type", "brokers", "--entity-default", "--add-config", "log.retention.ms=360000000"}, want: []string{`Completed updating default config for brokers`}},
-		{name: "broker-default-read", tool: "kafka-configs", args: []string{"--describe", "--entity-type", "brokers", "--entity-default"}, want: []string{`log\.retention\.ms=360000000 sensitive=false synonyms=\{DYNAMIC_DEFAULT_BROKER_CONFIG:log\.retention\.ms=360000000`}},
-		{name: "broker-default-undo", tool: "kafka-configs", args: []string{"--alter", "--entity-type", "brokers", "--entity-default", "--delete-config", "log.retention.ms"}, want: []string{`Completed updating`}},
+	}, configSteps(topic, brokerID), []step{
 		{name: "console-producer", tool: "kafka-console-producer", args: cat(t, readerProperty, "parse.key=true", readerProperty, "key.separator=:"), input: strings.Join(input, "\n") + "\n"},
 		{name: "console-consumer", tool: "kafka-console-consumer", args: cat(t, "--from-beginning", "--max-messages", "30", "--group", group, formatterProperty, "print.key=true", "--timeout-ms", "30000"), sorted: pairs},
 	}, shareGroups, []step{
@@ -176,6 +158,31 @@ func (s *suite) toolSteps(version string) []step {
 		{name: "list-after", tool: "kafka-topics", args: []string{"--list"}, lacks: []string{`(?m)^` + regexp.QuoteMeta(topic) + `$`}},
 		{name: "delete-again", tool: "kafka-topics", args: cat("--delete", t), fails: true, want: []string{`(?i)does not exist`}},
 	})
+}
+
+// configSteps changes and reads the settings of a topic and of a broker with kafka-configs.
+func configSteps(topic, brokerID string) []step {
+	topicConfig := []string{"--entity-type", "topics", "--entity-name", topic}
+	brokerConfig := []string{"--entity-type", "brokers", "--entity-name", brokerID}
+	return []step{
+		{name: "config-alter", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "max.message.bytes=65536,cleanup.policy=[compact,delete]"), want: []string{`Completed updating config for topic ` + topic}},
+		{name: "config-describe", tool: "kafka-configs", args: cat("--describe", topicConfig), want: []string{
+			`max\.message\.bytes=65536 sensitive=false synonyms=\{DYNAMIC_TOPIC_CONFIG:max\.message\.bytes=65536, (STATIC_BROKER_CONFIG|DEFAULT_CONFIG):message\.max\.bytes=`,
+			`cleanup\.policy=compact,delete`, `retention\.ms=3600000`}},
+		{name: "config-describe-all", tool: "kafka-configs", args: cat("--describe", "--all", topicConfig), want: []string{
+			`compression\.type=producer`, `segment\.bytes=1073741824`, `min\.insync\.replicas=1`, `retention\.bytes=-1`}},
+		{name: "config-bad-value", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "retention.ms=often"), fails: true, want: []string{`(?i)invalid`}},
+		{name: "config-unknown", tool: "kafka-configs", args: cat("--alter", topicConfig, "--add-config", "retension.ms=1"), fails: true, want: []string{`(?i)unknown`}},
+		{name: "config-delete", tool: "kafka-configs", args: cat("--alter", topicConfig, "--delete-config", "max.message.bytes,cleanup.policy"), want: []string{`Completed updating`}},
+		{name: "config-deleted", tool: "kafka-configs", args: cat("--describe", topicConfig), want: []string{`retention\.ms=3600000`}, lacks: []string{`max\.message\.bytes=65536`}},
+		{name: "broker-describe-all", tool: "kafka-configs", args: cat("--describe", "--all", brokerConfig), want: []string{`num\.partitions=`, `log\.retention\.hours=168`, `message\.max\.bytes=1048588`}},
+		{name: "broker-alter", tool: "kafka-configs", args: cat("--alter", brokerConfig, "--add-config", "log.cleaner.threads=2"), want: []string{`Completed updating config for broker ` + brokerID}},
+		{name: "broker-altered", tool: "kafka-configs", args: cat("--describe", brokerConfig), want: []string{`log\.cleaner\.threads=2 sensitive=false synonyms=\{DYNAMIC_BROKER_CONFIG:log\.cleaner\.threads=2`}},
+		{name: "broker-restore", tool: "kafka-configs", args: cat("--alter", brokerConfig, "--delete-config", "log.cleaner.threads"), want: []string{`Completed updating`}},
+		{name: "broker-default", tool: "kafka-configs", args: []string{"--alter", "--entity-type", "brokers", "--entity-default", "--add-config", "log.retention.ms=360000000"}, want: []string{`Completed updating default config for brokers`}},
+		{name: "broker-default-read", tool: "kafka-configs", args: []string{"--describe", "--entity-type", "brokers", "--entity-default"}, want: []string{`log\.retention\.ms=360000000 sensitive=false synonyms=\{DYNAMIC_DEFAULT_BROKER_CONFIG:log\.retention\.ms=360000000`}},
+		{name: "broker-default-undo", tool: "kafka-configs", args: []string{"--alter", "--entity-type", "brokers", "--entity-default", "--delete-config", "log.retention.ms"}, want: []string{`Completed updating`}},
+	}
 }
 
 // shareSteps are the life of a share group (KIP-932), which reads the records of a topic twice.

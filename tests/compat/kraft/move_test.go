@@ -74,19 +74,7 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	if err := errors.Join(open.BeginTransaction(), open.ProduceSync(t.Context(), kgo.StringRecord("across the move")).FirstErr()); err != nil {
 		t.Fatal(err, c.Logs())
 	}
-	leaders := func() (text string) {
-		for n := range int32(2) {
-			c.WaitUntil("the partition is described", func() bool {
-				p, ok := c.Partition("orders", n)
-				if ok {
-					text += fmt.Sprintf("broker %d in epoch %d; ", p.Leader, p.LeaderEpoch)
-				}
-				return ok
-			})
-		}
-		return text
-	}
-	before := leaders()
+	before := c.describeLeaders("orders", 2)
 
 	old.Kill()
 	old.Close()
@@ -103,7 +91,7 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	for id := int32(1); id <= 2; id++ {
 		c.WaitUntil(fmt.Sprintf("broker %d has moved", id), func() bool { return strings.Contains(c.log(id), "The metadata has moved") })
 	}
-	if after := leaders(); after != before {
+	if after := c.describeLeaders("orders", 2); after != before {
 		t.Errorf("the leaders were %sand are %s", before, after)
 	}
 	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
@@ -126,6 +114,20 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	if log := c.log(1); strings.Contains(log, "does not follow") || strings.Contains(log, "registered again") {
 		t.Errorf("broker 1:\n%s", log)
 	}
+}
+
+// describeLeaders returns the leader and the leader epoch of the first count partitions of a topic.
+func (c *cluster) describeLeaders(topic string, count int32) (text string) {
+	for n := range count {
+		c.WaitUntil("the partition is described", func() bool {
+			p, ok := c.Partition(topic, n)
+			if ok {
+				text += fmt.Sprintf("broker %d in epoch %d; ", p.Leader, p.LeaderEpoch)
+			}
+			return ok
+		})
+	}
+	return text
 }
 
 // log returns the log of a broker.

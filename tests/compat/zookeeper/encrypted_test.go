@@ -33,38 +33,8 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	const password = "store-secret"
-	run := func(program string, args ...string) {
-		t.Helper()
-		cmd := exec.Command(program, args...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", program, err, out)
-		}
-	}
-	ca, err := tlsconf.NewDevCA("tests", time.Now)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.Certificate(), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	trust := filepath.Join(dir, "truststore.jks")
-	run("keytool", "-importcert", "-noprompt", "-file", "ca.pem", "-alias", "ca", "-keystore", trust, "-storetype", "JKS", "-storepass", password)
-	keystore := func(name string) string {
-		t.Helper()
-		pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: name, Hosts: []string{"127.0.0.1", "localhost"}, Server: true, Client: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name+".pem"), pair.Joined(), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		run("openssl", "pkcs12", "-export", "-in", name+".pem", "-name", name, "-passout", "pass:"+password, "-out", name+".p12")
-		run("keytool", "-importkeystore", "-noprompt", "-srckeystore", name+".p12", "-srcstoretype", "PKCS12", "-srcstorepass", password,
-			"-destkeystore", name+".jks", "-deststoretype", "JKS", "-deststorepass", password, "-destkeypass", password)
-		return filepath.Join(dir, name+".jks")
-	}
+	const password = storePassword
+	ca, trust, keystore := newJavaStores(t, dir)
 
 	zookeeper, err := cache.StartZooKeeperWith(dir, map[string]string{
 		"authProvider.x509":     "org.apache.zookeeper.server.auth.X509AuthenticationProvider",
@@ -128,24 +98,7 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	sent, seen := 0, map[string]bool{}
-	exchange := func(who string) {
-		t.Helper()
-		var records []*kgo.Record
-		for range 100 {
-			records = append(records, &kgo.Record{Topic: "orders", Value: fmt.Append(nil, sent)})
-			sent++
-		}
-		if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			t.Fatalf("produce to %s: %v", who, err)
-		}
-		for len(seen) < sent {
-			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { seen[string(r.Value)] = true })
-			if ctx.Err() != nil {
-				t.Fatalf("%s: %d of %d records", who, len(seen), sent)
-			}
-		}
-	}
+	exchange := recordExchange(ctx, t, client)
 
 	before := start(peers.Kind("apache-3.9.2-zk"))
 	mixed.WaitForBrokers(t, 2, seeds, login...)
@@ -166,4 +119,66 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 	exchange("our brokers")
 	brokers[0].Kill()
 	exchange("the broker that is left")
+}
+
+const storePassword = "store-secret"
+
+// newJavaStores creates a CA and a JKS trust store in dir. The function keystore issues a certificate and returns the path of
+// a JKS key store that holds it.
+func newJavaStores(t *testing.T, dir string) (ca *tlsconf.DevCA, trust string, keystore func(name string) string) {
+	const password = storePassword
+	run := func(program string, args ...string) {
+		t.Helper()
+		cmd := exec.Command(program, args...)
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", program, err, out)
+		}
+	}
+	ca, err := tlsconf.NewDevCA("tests", time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.Certificate(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	trust = filepath.Join(dir, "truststore.jks")
+	run("keytool", "-importcert", "-noprompt", "-file", "ca.pem", "-alias", "ca", "-keystore", trust, "-storetype", "JKS", "-storepass", password)
+	keystore = func(name string) string {
+		t.Helper()
+		pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: name, Hosts: []string{"127.0.0.1", "localhost"}, Server: true, Client: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name+".pem"), pair.Joined(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		run("openssl", "pkcs12", "-export", "-in", name+".pem", "-name", name, "-passout", "pass:"+password, "-out", name+".p12")
+		run("keytool", "-importkeystore", "-noprompt", "-srckeystore", name+".p12", "-srcstoretype", "PKCS12", "-srcstorepass", password,
+			"-destkeystore", name+".jks", "-deststoretype", "JKS", "-deststorepass", password, "-destkeypass", password)
+		return filepath.Join(dir, name+".jks")
+	}
+	return ca, trust, keystore
+}
+
+// recordExchange returns a function that produces 100 more records and waits until client has consumed all records so far.
+func recordExchange(ctx context.Context, t *testing.T, client *kgo.Client) func(brokers string) {
+	sent, seen := 0, map[string]bool{}
+	return func(brokers string) {
+		t.Helper()
+		var records []*kgo.Record
+		for range 100 {
+			records = append(records, &kgo.Record{Topic: "orders", Value: fmt.Append(nil, sent)})
+			sent++
+		}
+		if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+			t.Fatalf("produce to %s: %v", brokers, err)
+		}
+		for len(seen) < sent {
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { seen[string(r.Value)] = true })
+			if ctx.Err() != nil {
+				t.Fatalf("%s: %d of %d records", brokers, len(seen), sent)
+			}
+		}
+	}
 }
