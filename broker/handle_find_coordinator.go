@@ -30,7 +30,11 @@ func (h *handlers) handleFindCoordinator(r *network.Request) {
 	}
 	if r.Version < 4 {
 		c := h.findCoordinator(r, kind, req.CoordinatorKey)
-		resp.ErrorCode, resp.ErrorMessage, resp.NodeID, resp.Host, resp.Port = c.ErrorCode, c.ErrorMessage, c.NodeID, c.Host, c.Port
+		resp.ErrorCode = c.ErrorCode
+		resp.ErrorMessage = c.ErrorMessage
+		resp.NodeID = c.NodeID
+		resp.Host = c.Host
+		resp.Port = c.Port
 		if resp.ErrorCode == 0 {
 			none := "NONE"
 			resp.ErrorMessage = &none

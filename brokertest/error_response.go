@@ -48,7 +48,10 @@ func errorResponse(req kmsg.Request, code protocol.ErrorCode) kmsg.Response {
 	case *kmsg.FindCoordinatorResponse:
 		for _, key := range req.(*kmsg.FindCoordinatorRequest).CoordinatorKeys {
 			c := kmsg.NewFindCoordinatorResponseCoordinator()
-			c.Key, c.ErrorCode, c.NodeID, c.Port = key, int16(code), -1, -1
+			c.Key = key
+			c.ErrorCode = int16(code)
+			c.NodeID = -1
+			c.Port = -1
 			resp.Coordinators = append(resp.Coordinators, c)
 		}
 	}

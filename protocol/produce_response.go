@@ -46,6 +46,14 @@ type ProduceResponsePartition struct {
 	CurrentLeader   *LeaderIDAndEpoch // v10+, tagged, not sent if nil
 }
 
+// Fail sets the error code, and resets the offsets and the time to -1, as the protocol requires with an error.
+func (p *ProduceResponsePartition) Fail(code ErrorCode) {
+	p.ErrorCode = code
+	p.BaseOffset = -1
+	p.LogAppendTimeMs = -1
+	p.LogStartOffset = -1
+}
+
 // Reset empties r and keeps its slices.
 func (r *ProduceResponse) Reset() {
 	clear(r.Topics)

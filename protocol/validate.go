@@ -152,7 +152,10 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	}
 
 	v.buf.MaxDecompressedBytes, v.buf.maxRecordBytes = v.MaxDecompressedBytes, int(s.MaxRecordBytes)
-	v.maxTimestamp, v.count, v.sequential, v.errs = -1, 0, true, nil
+	v.maxTimestamp = -1
+	v.count = 0
+	v.sequential = true
+	v.errs = nil
 	v.targetCodec = s.TargetCodec
 	if s.TargetCodec == CodecProducer {
 		v.targetCodec = set.codec
@@ -287,7 +290,10 @@ func (v *Validator) assignInPlace(b []byte, h *RecordBatch, s *ValidateSettings,
 
 // result fills in r for the finished batch b, whose records have been counted.
 func (v *Validator) result(b []byte, h *RecordBatch, s *ValidateSettings, r *ValidateResult, rewritten bool) {
-	r.Batches, r.Rewritten, r.RecordCount, r.MaxTimestamp = b, rewritten, v.count, v.maxTimestamp
+	r.Batches = b
+	r.Rewritten = rewritten
+	r.RecordCount = v.count
+	r.MaxTimestamp = v.maxTimestamp
 	r.ShallowOffsetOfMaxTimestamp, r.LogAppendTimeMs = -1, -1
 	if s.TimestampType == LogAppendTime {
 		r.LogAppendTimeMs = s.NowMs

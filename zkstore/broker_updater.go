@@ -159,7 +159,10 @@ const controllerTimeout = 30 * time.Second
 // leaderAndISRRequest returns the request that makes replicas lead or follow, nil if there are none.
 func leaderAndISRRequest(image *metadata.Image, brokerEpoch int64, commands []metadata.ReplicaCommand) kmsg.Request {
 	r := kmsg.NewPtrLeaderAndISRRequest()
-	r.Version, r.ControllerID, r.ControllerEpoch, r.BrokerEpoch = 7, image.ControllerID(), image.ControllerEpoch(), brokerEpoch
+	r.Version = 7
+	r.ControllerID = image.ControllerID()
+	r.ControllerEpoch = image.ControllerEpoch()
+	r.BrokerEpoch = brokerEpoch
 	for _, c := range commands {
 		p := c.State
 		if p == nil {
@@ -191,7 +194,10 @@ func updateMetadataRequest(delta *metadata.Delta, brokerEpoch int64) kmsg.Reques
 	}
 	image := delta.After
 	r := kmsg.NewPtrUpdateMetadataRequest()
-	r.Version, r.ControllerID, r.ControllerEpoch, r.BrokerEpoch = 8, image.ControllerID(), image.ControllerEpoch(), brokerEpoch
+	r.Version = 8
+	r.ControllerID = image.ControllerID()
+	r.ControllerEpoch = image.ControllerEpoch()
+	r.BrokerEpoch = brokerEpoch
 	for _, b := range image.Brokers() {
 		if b.Fenced {
 			continue
@@ -231,7 +237,10 @@ func updateMetadataRequest(delta *metadata.Delta, brokerEpoch int64) kmsg.Reques
 func stopReplicaRequest(image *metadata.Image, brokerEpoch int64, commands []metadata.ReplicaCommand, deletions []*metadata.Topic) kmsg.Request {
 	r := kmsg.NewPtrStopReplicaRequest()
 	// Use version 3, because kmsg encodes two fields of version 4 in the wrong order.
-	r.Version, r.ControllerID, r.ControllerEpoch, r.BrokerEpoch = 3, image.ControllerID(), image.ControllerEpoch(), brokerEpoch
+	r.Version = 3
+	r.ControllerID = image.ControllerID()
+	r.ControllerEpoch = image.ControllerEpoch()
+	r.BrokerEpoch = brokerEpoch
 	stop := func(topic string, partition, leaderEpoch int32) {
 		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != topic {
 			r.Topics = append(r.Topics, kmsg.StopReplicaRequestTopic{Topic: topic})

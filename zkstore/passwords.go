@@ -139,7 +139,10 @@ func decodePassword(secret, text string) (string, error) {
 		failed = errors.Join(failed, err)
 		return b
 	}
-	salt, iterations, keyLength, length := bytes("salt"), number("iterations"), number("keyLength"), number("passwordLength")
+	salt := bytes("salt")
+	iterations := number("iterations")
+	keyLength := number("keyLength")
+	length := number("passwordLength")
 	encrypted, initial := bytes("encryptedPassword"), bytes("initializationVector")
 	if failed != nil {
 		return "", errors.New("it is not encrypted, or damaged")

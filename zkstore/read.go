@@ -241,7 +241,10 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 		return err
 	})
 	if err == zk.ErrNoNode {
-		p.ISR, p.Leader, p.LeaderEpoch, p.PartitionEpoch = p.Replicas, metadata.NoLeader, -1, -1
+		p.ISR = p.Replicas
+		p.Leader = metadata.NoLeader
+		p.LeaderEpoch = -1
+		p.PartitionEpoch = -1
 		return nil
 	}
 	if err != nil {
@@ -251,7 +254,10 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	if err := decode(path, data, &node); err != nil {
 		return err
 	}
-	p.Leader, p.LeaderEpoch, p.ISR, p.PartitionEpoch = node.Leader, node.LeaderEpoch, node.ISR, stat.Version
+	p.Leader = node.Leader
+	p.LeaderEpoch = node.LeaderEpoch
+	p.ISR = node.ISR
+	p.PartitionEpoch = stat.Version
 	p.Recovery = metadata.LeaderRecoveryState(node.Recovery)
 	stateOf(p)
 	return nil

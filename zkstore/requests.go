@@ -93,7 +93,11 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 			p := kmsg.AlterPartitionResponseTopicPartition{Partition: result.Partition, ErrorCode: codeOf(result.Err)}
 			switch state := result.State; {
 			case state != nil:
-				p.LeaderID, p.LeaderEpoch, p.ISR, p.PartitionEpoch, p.LeaderRecoveryState = state.Leader, state.LeaderEpoch, state.ISR, state.PartitionEpoch, int8(state.Recovery)
+				p.LeaderID = state.Leader
+				p.LeaderEpoch = state.LeaderEpoch
+				p.ISR = state.ISR
+				p.PartitionEpoch = state.PartitionEpoch
+				p.LeaderRecoveryState = int8(state.Recovery)
 			case r.Version < 2 && result.Err == protocol.ErrUnknownTopicID:
 				p.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
 			case r.Version < 2 && result.Err == protocol.ErrIneligibleReplica:

@@ -37,7 +37,11 @@ func (h *Handlers) HandleDescribeCluster(r *network.Request) {
 			continue
 		}
 		out := kmsg.NewDescribeClusterResponseBroker()
-		out.NodeID, out.Host, out.Port, out.Rack, out.IsFenced = broker.ID, e.Host, e.Port, rackOf(broker), broker.Fenced
+		out.NodeID = broker.ID
+		out.Host = e.Host
+		out.Port = e.Port
+		out.Rack = rackOf(broker)
+		out.IsFenced = broker.Fenced
 		resp.Brokers = append(resp.Brokers, out)
 	}
 	if req.IncludeClusterAuthorizedOperations {
@@ -408,7 +412,10 @@ func (h *Handlers) HandleListPartitionReassignments(r *network.Request) {
 			last++
 		}
 		out := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-		out.Partition, out.Replicas, out.AddingReplicas, out.RemovingReplicas = s.Partition, s.Replicas, s.Adding, s.Removing
+		out.Partition = s.Partition
+		out.Replicas = s.Replicas
+		out.AddingReplicas = s.Adding
+		out.RemovingReplicas = s.Removing
 		resp.Topics[last].Partitions = append(resp.Topics[last].Partitions, out)
 	}
 	r.Reply(resp)

@@ -136,7 +136,10 @@ func (h *Handlers) createToken(r *network.Request, req kmsg.CreateDelegationToke
 	if err != nil {
 		return err
 	}
-	t.ID, t.IssueTimestampMs, t.ExpiryTimestampMs, t.MaxTimestampMs = made.TokenID, made.IssueTimestamp, made.ExpiryTimestamp, made.MaxTimestamp
+	t.ID = made.TokenID
+	t.IssueTimestampMs = made.IssueTimestamp
+	t.ExpiryTimestampMs = made.ExpiryTimestamp
+	t.MaxTimestampMs = made.MaxTimestamp
 	return errorOfCode(made.ErrorCode)
 }
 

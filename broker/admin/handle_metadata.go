@@ -289,7 +289,10 @@ func (h *Handlers) addBrokers(r *network.Request, image *metadata.Image, resp *k
 			continue
 		}
 		out := kmsg.NewMetadataResponseBroker()
-		out.NodeID, out.Host, out.Port, out.Rack = broker.ID, e.Host, e.Port, rackOf(broker)
+		out.NodeID = broker.ID
+		out.Host = e.Host
+		out.Port = e.Port
+		out.Rack = rackOf(broker)
 		resp.Brokers = append(resp.Brokers, out)
 	}
 }

@@ -123,7 +123,11 @@ func (h *Handlers) createdTopic(r *network.Request, res *metadata.CreateTopicRes
 	}
 	for _, e := range h.Config().DescribeTopic(res.Configs, nil) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Value, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.Value, e.ReadOnly, int8(e.Source), e.IsSensitive
+		c.Name = e.Name
+		c.Value = e.Value
+		c.ReadOnly = e.ReadOnly
+		c.Source = int8(e.Source)
+		c.IsSensitive = e.IsSensitive
 		out.Configs = append(out.Configs, c)
 		r.Charge(topicConfigMemory)
 	}

@@ -150,9 +150,20 @@ func (f *fetch) reset() {
 	if cap(partitions) > 4096 {
 		partitions, results = nil, nil
 	}
-	f.h, f.c, f.r, f.session, f.waiter = nil, nil, nil, nil, nil
-	f.partitions, f.results, f.gaps, f.owner = partitions, results, f.gaps[:0], f.owner[:0]
-	f.full, f.replica, f.large, f.ended, f.hardLimit = false, false, false, false, false
+	f.h = nil
+	f.c = nil
+	f.r = nil
+	f.session = nil
+	f.waiter = nil
+	f.partitions = partitions
+	f.results = results
+	f.gaps = f.gaps[:0]
+	f.owner = f.owner[:0]
+	f.full = false
+	f.replica = false
+	f.large = false
+	f.ended = false
+	f.hardLimit = false
 	f.late.Store(false)
 	f.held.Store(false)
 }

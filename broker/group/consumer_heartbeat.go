@@ -177,7 +177,11 @@ func (m *consumerMember) update(req *kmsg.ConsumerGroupHeartbeatRequest) (resubs
 				return false, protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", *req.SubscribedTopicRegex, err)
 			}
 		}
-		m.pattern, m.regexp, m.matched, m.matchedVersion, resubscribed = *req.SubscribedTopicRegex, compiled, nil, -1, true
+		m.pattern = *req.SubscribedTopicRegex
+		m.regexp = compiled
+		m.matched = nil
+		m.matchedVersion = -1
+		resubscribed = true
 	}
 	if req.SubscribedTopicNames != nil {
 		names := make([]string, 0, len(req.SubscribedTopicNames))

@@ -40,7 +40,10 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 			return nil
 		}
 		cg := g.consumer
-		out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = cg.stateName(), cg.epoch, cg.epoch, cg.chooseAssignor()
+		out.State = cg.stateName()
+		out.Epoch = cg.epoch
+		out.AssignmentEpoch = cg.epoch
+		out.AssignorName = cg.chooseAssignor()
 		members := make([]consumerMember, 0, len(cg.members))
 		for _, memberID := range sortedKeys(cg.members) {
 			members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
@@ -58,7 +61,12 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 
 func describeConsumer(m *consumerMember, nameOf func(protocol.UUID) string) kmsg.ConsumerGroupDescribeResponseGroupMember {
 	d := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-	d.MemberID, d.MemberEpoch, d.ClientID, d.ClientHost, d.SubscribedTopics, d.MemberType = m.id, m.epoch, m.clientID, m.clientHost, m.names, 1
+	d.MemberID = m.id
+	d.MemberEpoch = m.epoch
+	d.ClientID = m.clientID
+	d.ClientHost = m.clientHost
+	d.SubscribedTopics = m.names
+	d.MemberType = 1
 	if m.classic != nil {
 		d.MemberType = 0
 	}

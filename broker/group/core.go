@@ -197,7 +197,10 @@ const maxPartBytes = 4 << 10
 // of a large group do not fit into one. The shell puts as many parts into a batch as fit. If one part fails, the whole write
 // counts as failed.
 func (c *core) writeParts(w *write) {
-	finish, failed, size, begin := w.finish, protocol.None, 0, 0
+	finish := w.finish
+	failed := protocol.None
+	size := 0
+	begin := 0
 	for i, r := range w.records {
 		bytes := coordinator.RecordBytes(r.key, r.value)
 		if size += bytes; size > maxPartBytes && i > begin {

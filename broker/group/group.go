@@ -251,7 +251,10 @@ func (g *group) removeUnlinked() {
 		}
 	}
 	if len(g.members) == 0 { // an empty group keeps no maps
-		g.members, g.byID, g.static, g.protocolCount = nil, nil, nil, nil
+		g.members = nil
+		g.byID = nil
+		g.static = nil
+		g.protocolCount = nil
 	}
 }
 

@@ -149,7 +149,11 @@ func (c *core) join(e joinEvent) {
 // becomeClassic converts an empty consumer or streams group to a classic group. The group keeps its offsets.
 func (c *core) becomeClassic(g *group) {
 	records := g.tombstones()
-	g.consumer, g.streams, g.protocolType, g.subscribed, g.subscribedKnown = nil, nil, "", nil, false
+	g.consumer = nil
+	g.streams = nil
+	g.protocolType = ""
+	g.subscribed = nil
+	g.subscribedKnown = false
 	c.saveMembers(g, records, func(protocol.ErrorCode) {})
 }
 
@@ -386,6 +390,8 @@ func uuidText(u protocol.UUID) string {
 	hex.Encode(b[14:18], u[6:8])
 	hex.Encode(b[19:23], u[8:10])
 	hex.Encode(b[24:36], u[10:16])
-	b[8], b[13], b[18], b[23] = '-', '-', '-', '-'
+	for _, i := range [...]int{8, 13, 18, 23} {
+		b[i] = '-'
+	}
 	return string(b[:])
 }

@@ -215,7 +215,10 @@ type memberTable[U assignable[U], S assignment[U, S], M interface {
 }
 
 func (r *memberTable[U, S, M]) init() {
-	r.epoch, r.members, r.static, r.owners = 1, map[string]M{}, map[string]M{}, map[U]M{}
+	r.epoch = 1
+	r.members = map[string]M{}
+	r.static = map[string]M{}
+	r.owners = map[U]M{}
 }
 
 func (r *memberTable[U, S, M]) size() int { return len(r.members) }
@@ -363,7 +366,10 @@ func (r *memberTable[U, S, M]) leaveForNow(m M) {
 	a := m.common()
 	r.release(m, a.revoking)
 	var none S
-	a.epoch, a.state, a.revoking, a.reconcileDeadlineMs = epochStaticLeave, memberStable, none, 0
+	a.epoch = epochStaticLeave
+	a.state = memberStable
+	a.revoking = none
+	a.reconcileDeadlineMs = 0
 }
 
 // updateTargets calls the function assign, which computes new targets, and returns the members whose targets have changed.

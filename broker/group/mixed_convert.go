@@ -81,10 +81,20 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 
 // forgetClassic clears everything that only a classic group has.
 func (g *group) forgetClassic() {
-	g.generation, g.protocol, g.hasProtocol, g.leaderID = 0, "", false, ""
-	g.members, g.byID, g.static, g.pending, g.protocolCount = nil, nil, nil, nil, nil
+	g.generation = 0
+	g.protocol = ""
+	g.hasProtocol = false
+	g.leaderID = ""
+	g.members = nil
+	g.byID = nil
+	g.static = nil
+	g.pending = nil
+	g.protocolCount = nil
 	g.awaitingJoin, g.pendingSyncs, g.assigning = 0, 0, 0
-	g.joinDeadlineMs, g.syncDeadlineMs, g.initialJoin, g.newMemberAdded = 0, 0, false, false
+	g.joinDeadlineMs = 0
+	g.syncDeadlineMs = 0
+	g.initialJoin = false
+	g.newMemberAdded = false
 }
 
 // takeClassic adds a member of the classic group to the new consumer group, with the partitions that it was last assigned.
@@ -108,7 +118,12 @@ func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) 
 		has = s.owned // the member has no assignment from a rebalance yet
 	}
 	n := newConsumerMember(m.id)
-	n.instanceID, n.isStatic, n.rack, n.clientID, n.clientHost, n.rebalanceTimeoutMs = m.instanceID, m.isStatic, s.rack, m.clientID, m.clientHost, m.rebalanceTimeoutMs
+	n.instanceID = m.instanceID
+	n.isStatic = m.isStatic
+	n.rack = s.rack
+	n.clientID = m.clientID
+	n.clientHost = m.clientHost
+	n.rebalanceTimeoutMs = m.rebalanceTimeoutMs
 	n.names, n.classic = s.topics, &classicSide{sessionTimeoutMs: m.sessionTimeoutMs, protocols: m.protocols}
 	n.epoch, n.previousEpoch, n.since = g.generation, g.generation, map[topicPartition]int32{}
 	for p := range c.withIDs(has) {

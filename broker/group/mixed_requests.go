@@ -86,7 +86,11 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	if m.pattern != "" || !slices.Equal(m.names, s.topics) {
 		changed = groupChanged
 	}
-	m.names, m.pattern, m.regexp, m.rack, m.assignor = s.topics, "", nil, s.rack, ""
+	m.names = s.topics
+	m.pattern = ""
+	m.regexp = nil
+	m.rack = s.rack
+	m.assignor = ""
 	m.clientID, m.clientHost, m.rebalanceTimeoutMs = intern(e.rc.ClientID), intern(e.rc.ClientHost), rebalanceTimeout(req)
 	m.classic = &classicSide{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
 	owned := c.withIDs(s.owned)

@@ -79,7 +79,10 @@ func (h *Handlers) fetchOldOffsets(r *network.Request, req *kmsg.OffsetFetchRequ
 		out.Topic, out.Partitions = t.Topic, make([]kmsg.OffsetFetchResponseTopicPartition, len(t.Partitions))
 		for j, p := range t.Partitions {
 			answer := &out.Partitions[j]
-			answer.Partition, answer.Offset, answer.Metadata, answer.ErrorCode = p, -1, new(string), int16(code)
+			answer.Partition = p
+			answer.Offset = -1
+			answer.Metadata = new(string)
+			answer.ErrorCode = int16(code)
 			switch {
 			case code != protocol.None:
 			case p < 0 || p >= count:

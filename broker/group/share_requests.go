@@ -39,7 +39,10 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 		if sg == nil {
 			return nil
 		}
-		out.GroupState, out.GroupEpoch, out.AssignmentEpoch, out.Assignor = sg.state().String(), sg.epoch, sg.epoch, "simple"
+		out.GroupState = sg.state().String()
+		out.GroupEpoch = sg.epoch
+		out.AssignmentEpoch = sg.epoch
+		out.Assignor = "simple"
 		members := make([]shareMember, 0, len(sg.members))
 		for _, memberID := range sortedKeys(sg.members) {
 			members = append(members, *sg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
@@ -60,7 +63,11 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 
 func describeShareMember(m *shareMember, nameOf func(protocol.UUID) string) kmsg.ShareGroupDescribeResponseGroupMember {
 	d := kmsg.NewShareGroupDescribeResponseGroupMember()
-	d.MemberID, d.MemberEpoch, d.ClientID, d.ClientHost, d.SubscribedTopicNames = m.id, m.epoch, m.clientID, m.clientHost, m.names
+	d.MemberID = m.id
+	d.MemberEpoch = m.epoch
+	d.ClientID = m.clientID
+	d.ClientHost = m.clientHost
+	d.SubscribedTopicNames = m.names
 	if m.rack != "" {
 		d.RackID = &m.rack
 	}

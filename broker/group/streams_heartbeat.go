@@ -225,7 +225,10 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	m := known
 	if m == nil {
 		m = new(streamsMember)
-		m.id, m.clientID, m.clientHost, m.assigned = req.MemberID, intern(e.rc.ClientID), intern(e.rc.ClientHost), newTasks()
+		m.id = req.MemberID
+		m.clientID = intern(e.rc.ClientID)
+		m.clientHost = intern(e.rc.ClientHost)
+		m.assigned = newTasks()
 		if req.InstanceID != nil {
 			m.isStatic, m.instanceID = true, *req.InstanceID
 		}

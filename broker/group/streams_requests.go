@@ -48,7 +48,10 @@ func (c *Coordinator) StreamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest
 // describe fills in the response for the group and returns its approximate size.
 func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (size int) {
 	assignor := "sticky"
-	out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = sg.stateName(), sg.epoch, sg.epoch, &assignor
+	out.State = sg.stateName()
+	out.Epoch = sg.epoch
+	out.AssignmentEpoch = sg.epoch
+	out.AssignorName = &assignor
 	if sg.topology != nil {
 		out.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: sg.topology.epoch}
 		for i := range sg.topology.subtopologies {
@@ -64,7 +67,12 @@ func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (s
 	for _, id := range sortedKeys(sg.members) {
 		m := sg.members[id]
 		d := kmsg.NewStreamsGroupDescribeResponseGroupMember()
-		d.MemberID, d.MemberEpoch, d.ClientID, d.ClientHost, d.TopologyEpoch, d.ProcessID = m.id, m.epoch, m.clientID, m.clientHost, m.topologyEpoch, m.processID
+		d.MemberID = m.id
+		d.MemberEpoch = m.epoch
+		d.ClientID = m.clientID
+		d.ClientHost = m.clientHost
+		d.TopologyEpoch = m.topologyEpoch
+		d.ProcessID = m.processID
 		if m.isStatic {
 			d.InstanceID = &m.instanceID
 		}

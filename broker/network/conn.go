@@ -304,7 +304,10 @@ func (c *Conn) refuseFrame(err error) error {
 	c.server.Metrics.BadFrames.Add(1)
 	c.logger().Warn("closing the connection", "reason", bad.reason)
 	r := requests.Get().(*Request)
-	r.Conn, r.Session, r.Received, r.uncounted = c, c.session.Load(), time.Now(), true
+	r.Conn = c
+	r.Session = c.session.Load()
+	r.Received = time.Now()
+	r.uncounted = true
 	if err := c.enqueue(r); err != nil {
 		return err
 	}

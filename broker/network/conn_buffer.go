@@ -162,7 +162,10 @@ func (c *Conn) makeSmallRoom(size int) error {
 	bigger := make([]byte, room)
 	copy(bigger, c.buf[c.start:c.end])
 	c.releaseBuffers()
-	c.buf, c.start, c.end, c.charged = bigger, 0, have, room
+	c.buf = bigger
+	c.start = 0
+	c.end = have
+	c.charged = room
 	return nil
 }
 
@@ -238,7 +241,10 @@ func (c *Conn) dropLargeBuffer() {
 	}
 	copy(smaller, rest)
 	c.releaseBuffers()
-	c.buffer, c.buf, c.start, c.end = next, smaller, 0, len(rest)
+	c.buffer = next
+	c.buf = smaller
+	c.start = 0
+	c.end = len(rest)
 }
 
 func (c *Conn) releaseBuffers() {

@@ -27,7 +27,10 @@ func (c *Conn) dispatch(frame []byte) error {
 	}
 	r := requests.Get().(*Request)
 	r.Conn, r.API, r.Session = c, a, c.session.Load()
-	r.Key, r.Version, r.CorrelationID, r.ClientID = h.Key, h.Version, h.CorrelationID, c.clientID
+	r.Key = h.Key
+	r.Version = h.Version
+	r.CorrelationID = h.CorrelationID
+	r.ClientID = c.clientID
 	r.Body = frame[h.BodyPos:]
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {

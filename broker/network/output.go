@@ -216,7 +216,10 @@ func (c *Conn) writeRegion(region *log.Region) error {
 		return c.copyRegion(region)
 	}
 	s := &c.send
-	s.src, s.pos, s.left, s.err = int(file.Fd()), region.Pos(), int(region.Size()), nil
+	s.src = int(file.Fd())
+	s.pos = region.Pos()
+	s.left = int(region.Size())
+	s.err = nil
 	err := c.raw.Write(s.regionFn)
 	c.server.Metrics.SendfileBytes.Add(region.Size() - int64(s.left))
 	if err != nil {

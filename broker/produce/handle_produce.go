@@ -82,7 +82,11 @@ func (p *produce) release() {
 	p.resp.Reset()
 	clear(p.waits)
 	p.waits = p.waits[:0]
-	p.h, p.c, p.r, p.failed, p.ended = nil, nil, nil, false, false
+	p.h = nil
+	p.c = nil
+	p.r = nil
+	p.failed = false
+	p.ended = false
 	p.schemaDeadline = time.Time{}
 	produces.Put(p)
 }
@@ -90,16 +94,18 @@ func (p *produce) release() {
 // appendAll appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
 func (p *produce) appendAll() {
 	image := p.h.Image()
-	unreadable := p.checkBatchHeaders()
-	if unreadable == nil && p.r.Version >= 3 && p.r.Version < 7 {
-		unreadable = p.unknownCodec(image)
+	// requestErr fails every partition of the request: a batch is malformed or has an unknown codec, or the transaction
+	// cannot be verified.
+	requestErr := p.checkBatchHeaders()
+	if requestErr == nil && p.r.Version >= 3 && p.r.Version < 7 {
+		requestErr = p.unknownCodec(image)
 	}
 	isInTransaction, deniedTxn := false, false
-	if unreadable == nil {
+	if requestErr == nil {
 		isInTransaction, deniedTxn = p.transactionDenied()
 	}
 	if isInTransaction && !deniedTxn {
-		unreadable = p.verifyTransaction(image)
+		requestErr = p.verifyTransaction(image)
 	}
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
@@ -114,8 +120,8 @@ func (p *produce) appendAll() {
 		for i := range asked.Partitions {
 			out := p.resp.AddPartition(asked.Partitions[i].Index)
 			err := error(refusal)
-			if unreadable != nil {
-				err = unreadable
+			if requestErr != nil {
+				err = requestErr
 			} else if refusal == protocol.None {
 				err = p.append(image, topic, &asked.Partitions[i], out)
 			}
@@ -393,8 +399,7 @@ func (p *produce) done(index int, err error) {
 	if err != nil {
 		p.mu.Lock()
 		if !p.ended {
-			out := &p.resp.Partitions[index]
-			out.ErrorCode, out.BaseOffset, out.LogAppendTimeMs, out.LogStartOffset = request.CodeOf(err), -1, -1, -1
+			p.resp.Partitions[index].Fail(request.CodeOf(err))
 		}
 		p.mu.Unlock()
 	}
@@ -423,7 +428,7 @@ func (p *produce) onTimeout() {
 	for _, w := range p.waits {
 		out := &p.resp.Partitions[w.index]
 		if out.ErrorCode == protocol.None && !w.partition.CanAcknowledge(w.ack) {
-			out.ErrorCode, out.BaseOffset, out.LogAppendTimeMs, out.LogStartOffset = protocol.ErrRequestTimedOut, -1, -1, -1
+			out.Fail(protocol.ErrRequestTimedOut)
 		}
 	}
 	p.mu.Unlock()

@@ -143,7 +143,11 @@ func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind
 	}
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)
-		e.Operation, e.Resource, e.Rule, e.Grant, e.DryRun = a.Operation.Name(), a.Resource.String(), d.Rule(), grantCommand(&a, d), d.DryRun
+		e.Operation = a.Operation.Name()
+		e.Resource = a.Resource.String()
+		e.Rule = d.Rule()
+		e.Grant = grantCommand(&a, d)
+		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
 	}
 	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+auth.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {

@@ -74,7 +74,10 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	x.Metrics.RefusedAuthorizations.Add(1)
 	if x.Audit.Enabled() {
 		e := c.event(audit.Authorization, audit.Denied)
-		e.Operation, e.Resource, e.Reason, e.DryRun = op.Name(), what, "only super users may do this", dryRun
+		e.Operation = op.Name()
+		e.Resource = what
+		e.Reason = "only super users may do this"
+		e.DryRun = dryRun
 		x.Audit.RecordAsync(e)
 	}
 	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+auth.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {

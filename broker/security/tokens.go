@@ -29,7 +29,10 @@ type Tokens struct {
 func newTokens(c *config.Config) *Tokens {
 	t := &Tokens{byHMAC: map[string]string{}}
 	o := c.Broker().DelegationTokens
-	t.MaxLifetime, t.ExpiryTime, t.checkInterval, t.HideHMAC = o.MaxLifetime, o.ExpiryTime, o.ExpiryCheckInterval, o.HideHMAC
+	t.MaxLifetime = o.MaxLifetime
+	t.ExpiryTime = o.ExpiryTime
+	t.checkInterval = o.ExpiryCheckInterval
+	t.HideHMAC = o.HideHMAC
 	for _, key := range []string{"delegation.token.secret.key", "delegation.token.master.key"} {
 		if v, ok := c.Value(key); ok && v != "" {
 			t.secrets = auth.NewTokenSecrets(auth.NewSecret(v))

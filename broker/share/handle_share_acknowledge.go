@@ -140,7 +140,10 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch
 				if endpoint != nil && !slices.ContainsFunc(resp.NodeEndpoints, func(e kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
 					e := kmsg.NewShareAcknowledgeResponseNodeEndpoint()
-					e.NodeID, e.Host, e.Port, e.Rack = endpoint.NodeID, endpoint.Host, endpoint.Port, nullable(endpoint.Rack)
+					e.NodeID = endpoint.NodeID
+					e.Host = endpoint.Host
+					e.Port = endpoint.Port
+					e.Rack = nullable(endpoint.Rack)
 					resp.NodeEndpoints = append(resp.NodeEndpoints, e)
 				}
 			}

@@ -291,7 +291,10 @@ func (f *shareFetch) fail(key sharestate.Key, err error) {
 		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch
 		if endpoint != nil && !slices.ContainsFunc(f.resp.NodeEndpoints, func(e kmsg.ShareFetchResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
 			out := kmsg.NewShareFetchResponseNodeEndpoint()
-			out.NodeID, out.Host, out.Port, out.Rack = endpoint.NodeID, endpoint.Host, endpoint.Port, nullable(endpoint.Rack)
+			out.NodeID = endpoint.NodeID
+			out.Host = endpoint.Host
+			out.Port = endpoint.Port
+			out.Rack = nullable(endpoint.Rack)
 			f.resp.NodeEndpoints = append(f.resp.NodeEndpoints, out)
 		}
 	}

@@ -168,7 +168,10 @@ func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 				switch {
 				case err != nil:
 				case a.found:
-					out[j].StateEpoch, out[j].LeaderEpoch, out[j].StartOffset, out[j].DeliveryCompleteCount = a.summary.StateEpoch, a.summary.LeaderEpoch, a.summary.StartOffset, a.summary.Finished
+					out[j].StateEpoch = a.summary.StateEpoch
+					out[j].LeaderEpoch = a.summary.LeaderEpoch
+					out[j].StartOffset = a.summary.StartOffset
+					out[j].DeliveryCompleteCount = a.summary.Finished
 				default:
 					out[j].StartOffset = locks.NoOffset
 				}

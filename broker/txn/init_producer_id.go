@@ -74,7 +74,10 @@ func (t *transaction) hasProducer(producerID int64, epoch int16) bool {
 // startProducer gives the producer its epoch. It must be called only while no transaction is open.
 func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerResult)) {
 	next := t.idState
-	next.state, next.partitions, next.startMs, next.timeoutMs = Empty, nil, -1, e.timeoutMs
+	next.state = Empty
+	next.partitions = nil
+	next.startMs = -1
+	next.timeoutMs = e.timeoutMs
 	switch {
 	case t.epoch == noID:
 		next.epoch = 0

@@ -98,7 +98,10 @@ func verificationRequest(items []remoteVerification) kmsg.Request {
 	req.SetVersion(5)
 	for _, item := range items {
 		t := kmsg.NewAddPartitionsToTxnRequestTransaction()
-		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = item.ID, item.Producer.ID, item.Producer.Epoch, item.Version < 2
+		t.TransactionalID = item.ID
+		t.ProducerID = item.Producer.ID
+		t.ProducerEpoch = item.Producer.Epoch
+		t.VerifyOnly = item.Version < 2
 		for _, p := range item.partitions {
 			topic := kmsg.NewAddPartitionsToTxnRequestTransactionTopic()
 			topic.Topic, topic.Partitions = p.Topic, []int32{p.Partition}

@@ -130,7 +130,10 @@ func yes(is bool) string {
 
 // summaryLine returns one line that counts the cluster's topics, users, ACLs, quotas and tokens.
 func summaryLine(m *zkstore.Metadata) string {
-	acls, users, quotas, tokens := 0, map[string]bool{}, 0, 0
+	acls := 0
+	users := map[string]bool{}
+	quotas := 0
+	tokens := 0
 	for range m.Image.ACLs() {
 		acls++
 	}

@@ -202,5 +202,8 @@ func ownAddress(l config.Listener) string {
 
 // configure makes the metadata store use the cluster's network.
 func (c *quorumLinks) configure(o *raftstore.Options) {
-	o.Network, o.Address, o.Voters, o.Votes = c.network, c.address, c.voters, c.votes
+	o.Network = c.network
+	o.Address = c.address
+	o.Voters = c.voters
+	o.Votes = c.votes
 }

@@ -99,7 +99,10 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	}
 	t.byClient[who].MoveToBack(e)
 	f := e.Value.(*Refusal)
-	f.API, f.Count, f.Last, f.DryRun = a.API, f.Count+1, now, dryRun
+	f.API = a.API
+	f.Count = f.Count + 1
+	f.Last = now
+	f.DryRun = dryRun
 }
 
 func (t *refusalLog) removeLocked(who client, e *list.Element) {

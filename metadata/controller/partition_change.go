@@ -91,7 +91,10 @@ func (b *partitionChange) completeReassignment() {
 	if len(isr) == 0 || len(replicas) == 0 || !containsAll(isr, replicas) {
 		return
 	}
-	b.isr, b.replicas, b.adding, b.removing = isr, replicas, nil, nil
+	b.isr = isr
+	b.replicas = replicas
+	b.adding = nil
+	b.removing = nil
 }
 
 func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {

@@ -233,7 +233,10 @@ func changeBroker(in *decoder) Record {
 func partition(version uint64, in *decoder) Record {
 	r := &Partition{Number: in.Int32(), TopicID: in.UUID()}
 	p := &r.State
-	p.Replicas, p.ISR, p.Removing, p.Adding = in.brokerIDs(), in.brokerIDs(), in.brokerIDs(), in.brokerIDs()
+	p.Replicas = in.brokerIDs()
+	p.ISR = in.brokerIDs()
+	p.Removing = in.brokerIDs()
+	p.Adding = in.brokerIDs()
 	p.Leader, p.LeaderEpoch, p.PartitionEpoch = in.Int32(), in.Int32(), in.Int32()
 	if version >= 1 {
 		p.Directories = in.uuids()
@@ -335,7 +338,10 @@ func securityRecord(key uint64, in *decoder) (Record, error) {
 		for n := in.count(1); n > 0 && !in.failed(); n-- {
 			t.Renewers = append(t.Renewers, in.string())
 		}
-		t.IssueTimestampMs, t.MaxTimestampMs, t.ExpiryTimestampMs, t.ID = in.Int64(), in.Int64(), in.Int64(), in.string()
+		t.IssueTimestampMs = in.Int64()
+		t.MaxTimestampMs = in.Int64()
+		t.ExpiryTimestampMs = in.Int64()
+		t.ID = in.string()
 		return &metadata.DelegationTokenRecord{DelegationToken: t}, nil
 	case keyRemoveDelegationToken:
 		return &metadata.RemoveDelegationTokenRecord{ID: in.string()}, nil

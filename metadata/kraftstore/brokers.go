@@ -29,7 +29,11 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 		return 0, protocol.ErrInconsistentClusterID
 	}
 	r := kmsg.NewPtrBrokerRegistrationRequest()
-	r.Version, r.BrokerID, r.ClusterID, r.IncarnationID, r.PreviousBrokerEpoch = r.MaxVersion(), in.ID, image.ClusterID(), in.Incarnation, -1
+	r.Version = r.MaxVersion()
+	r.BrokerID = in.ID
+	r.ClusterID = image.ClusterID()
+	r.IncarnationID = in.Incarnation
+	r.PreviousBrokerEpoch = -1
 	if s.registered.Load() < 0 {
 		r.PreviousBrokerEpoch = s.opts.StoppedEpoch
 	}
@@ -88,7 +92,10 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 		s.logger.Warn("cannot report failed replicas to the controller, will try again", "replicas", len(h.FailedReplicas), "err", err)
 	}
 	r := kmsg.NewPtrBrokerHeartbeatRequest()
-	r.Version, r.BrokerID, r.BrokerEpoch, r.CurrentMetadataOffset = r.MaxVersion(), h.ID, h.Epoch, s.applied.Load()
+	r.Version = r.MaxVersion()
+	r.BrokerID = h.ID
+	r.BrokerEpoch = h.Epoch
+	r.CurrentMetadataOffset = s.applied.Load()
 	r.WantFence, r.WantShutdown = h.WantFence, h.WantShutDown
 	for _, id := range h.OfflineDirs {
 		r.OfflineLogDirs = append(r.OfflineLogDirs, id)

@@ -217,7 +217,10 @@ func (s *Store) fetchRequest(at position, epoch int32) *kmsg.FetchRequest {
 	r.Version, r.ClusterID, r.ReplicaState.ID = r.MaxVersion(), &s.opts.ClusterID, s.opts.NodeID
 	r.MaxWaitMillis, r.MaxBytes, r.SessionEpoch = int32(fetchWait/time.Millisecond), fetchMaxBytes, -1
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch, p.ReplicaDirectoryID = epoch, at.offset, at.epoch, s.opts.DirectoryID
+	p.CurrentLeaderEpoch = epoch
+	p.FetchOffset = at.offset
+	p.LastFetchedEpoch = at.epoch
+	p.ReplicaDirectoryID = s.opts.DirectoryID
 	t := kmsg.NewFetchRequestTopic()
 	t.TopicID, t.Partitions = metadataTopic, []kmsg.FetchRequestTopicPartition{p}
 	r.Topics = append(r.Topics, t)
@@ -226,9 +229,16 @@ func (s *Store) fetchRequest(at position, epoch int32) *kmsg.FetchRequest {
 
 func (s *Store) snapshotRequest(end position, epoch int32, at int64) *kmsg.FetchSnapshotRequest {
 	r := kmsg.NewPtrFetchSnapshotRequest()
-	r.Version, r.ClusterID, r.ReplicaID, r.MaxBytes = r.MaxVersion(), &s.opts.ClusterID, s.opts.NodeID, fetchMaxBytes
+	r.Version = r.MaxVersion()
+	r.ClusterID = &s.opts.ClusterID
+	r.ReplicaID = s.opts.NodeID
+	r.MaxBytes = fetchMaxBytes
 	p := kmsg.NewFetchSnapshotRequestTopicPartition()
-	p.CurrentLeaderEpoch, p.SnapshotID.EndOffset, p.SnapshotID.Epoch, p.Position, p.ReplicaDirectoryID = epoch, end.offset, end.epoch, at, s.opts.DirectoryID
+	p.CurrentLeaderEpoch = epoch
+	p.SnapshotID.EndOffset = end.offset
+	p.SnapshotID.Epoch = end.epoch
+	p.Position = at
+	p.ReplicaDirectoryID = s.opts.DirectoryID
 	t := kmsg.NewFetchSnapshotRequestTopic()
 	t.Topic, t.Partitions = "__cluster_metadata", []kmsg.FetchSnapshotRequestTopicPartition{p}
 	r.Topics = append(r.Topics, t)

@@ -93,7 +93,10 @@ func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 			// The controller hides the settings from this client. The caller decides whether to show them, as for DescribeConfigs.
 			out = s.createdTopic(now)
 		case out.Err == nil:
-			out.ID, out.Partitions, out.ReplicationFactor, out.Configs = t.TopicID, t.NumPartitions, t.ReplicationFactor, topicConfigs(t.Configs)
+			out.ID = t.TopicID
+			out.Partitions = t.NumPartitions
+			out.ReplicationFactor = t.ReplicationFactor
+			out.Configs = topicConfigs(t.Configs)
 		case mayRepeat && protocol.ErrorCode(t.ErrorCode) == protocol.ErrTopicAlreadyExists && before.Topic(name) == nil && now != nil:
 			// An earlier attempt created the topic.
 			out = s.createdTopic(now)
@@ -354,7 +357,10 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 			r.Topics = append(r.Topics, topic)
 		}
 		p := kmsg.NewAlterPartitionRequestTopicPartition()
-		p.Partition, p.LeaderEpoch, p.PartitionEpoch, p.LeaderRecoveryState = change.Partition, change.LeaderEpoch, change.PartitionEpoch, int8(change.Recovery)
+		p.Partition = change.Partition
+		p.LeaderEpoch = change.LeaderEpoch
+		p.PartitionEpoch = change.PartitionEpoch
+		p.LeaderRecoveryState = int8(change.Recovery)
 		for _, m := range change.ISR {
 			p.NewISR = append(p.NewISR, m.Broker)
 			p.NewEpochISR = append(p.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: m.Broker, BrokerEpoch: m.Epoch})

@@ -277,7 +277,10 @@ func (s *Store) connect(logger *raftLogger) {
 	}
 	s.links = newLinks(s.opts.Network)
 	s.links.patience, s.links.configured = s.opts.RequestTimeout, s.configuredAddress
-	s.links.greeting, s.links.check, s.links.learn, s.links.serve = s.selfDescription, s.checkHello, s.adoptRecoveryID, s.serveCall
+	s.links.greeting = s.selfDescription
+	s.links.check = s.checkHello
+	s.links.learn = s.adoptRecoveryID
+	s.links.serve = s.serveCall
 	s.links.called = s.showLogin
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

@@ -19,7 +19,10 @@ func xxh32(b []byte) uint32 {
 	h := xxh32Prime5
 	if len(b) >= 16 {
 		one := xxh32Prime1 // a variable, because constant arithmetic cannot wrap around
-		v1, v2, v3, v4 := one+xxh32Prime2, xxh32Prime2, uint32(0), -one
+		v1 := one + xxh32Prime2
+		v2 := xxh32Prime2
+		v3 := uint32(0)
+		v4 := -one
 		for ; len(b) >= 16; b = b[16:] {
 			v1 = xxh32Round(v1, binary.LittleEndian.Uint32(b))
 			v2 = xxh32Round(v2, binary.LittleEndian.Uint32(b[4:]))

@@ -63,9 +63,17 @@ func (r *reader) run(from, to int64) error {
 
 func (r *reader) fetch(from int64) ([]byte, error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MinBytes, req.MaxBytes, req.SessionEpoch = 11, -1, 1, fetchBytes, -1
+	req.Version = 11
+	req.ReplicaID = -1
+	req.MinBytes = 1
+	req.MaxBytes = fetchBytes
+	req.SessionEpoch = -1
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = r.slice.partition, from, fetchBytes, -1, -1
+	p.Partition = r.slice.partition
+	p.FetchOffset = from
+	p.PartitionMaxBytes = fetchBytes
+	p.CurrentLeaderEpoch = -1
+	p.LogStartOffset = -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	resp, err := sendRequest[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
 	if interbroker.IsTooLarge(err) {
