@@ -1,161 +1,255 @@
-// Package tests holds what concerns the repository as a whole.
+// Package tests holds what concerns the repository as a whole: the direction of imports, what is public, and the length of
+// functions.
 package tests
 
 import (
+	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
 const module = "github.com/barnabas-broker/barnabas/"
 
-// allowed lists, for each package, the packages that it may import: the arrows of design.md.
-// An entry stands for the packages below it too, unless these have an entry of their own.
-// Packages of one entry may import each other.
-var allowed = map[string][]string{
-	"platform":    {},
-	"protocol":    {},
-	"log":         {"protocol", "platform"},
-	"metadata":    {"acl", "protocol", "platform"},
-	"auth":        {"protocol"},
-	"acl":         {"auth", "protocol"},
-	"replication": {"log", "metadata", "protocol"},
-	"zkstore":     {"metadata", "acl", "protocol"},
-	"broker":      {"broker", "replication", "log", "metadata", "auth", "acl", "protocol", "platform"},
+// allowed lists, for each package, the packages that it may import: the arrows of ARCHITECTURE.md. A name stands for the
+// packages below it too, unless these have an entry of their own. Packages of one entry may import each other.
+var allowed = map[string]string{
+	// The core.
+	"protocol":             "",
+	"auth":                 "protocol internal/limit",
+	"acl":                  "auth protocol",
+	"log":                  "protocol internal/platform",
+	"metadata":             "acl protocol",
+	"metadata/raftstore":   "metadata acl protocol internal/platform",
+	"metadata/kraftstore":  "metadata acl auth protocol internal/limit",
+	"metadata/switchstore": "metadata acl protocol",
+	"zkstore":              "metadata acl protocol",
+	"replication":          "log metadata protocol",
 
-	"internal/crashfs": {},
+	// The broker.
+	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
+		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
+		"broker/share/sharestate broker/telemetry broker/txn " +
+		"internal/clock internal/config internal/drift internal/exposition internal/health internal/loggers internal/platform internal/stats",
+	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
+	"broker/audit":                     "auth internal/limit",
+	"broker/coordinator":               "protocol internal/clock",
+	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
+	"broker/fetch":                     handler + "broker/quota",
+	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/pattern",
+	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit",
+	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",
+	"broker/lifecycle":                 core + "broker/quota broker/request internal/config",
+	"broker/network":                   "auth log protocol internal/limit internal/platform",
+	"broker/produce":                   handler + "broker/quota broker/txn",
+	"broker/quota":                     "auth metadata internal/limit",
+	"broker/request":                   core + "broker/audit broker/network broker/quota internal/clock internal/config internal/limit",
+	"broker/security":                  "acl auth metadata protocol broker/audit internal/clock internal/config internal/limit",
+	"broker/share": handler + "broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks broker/share/sharestate " +
+		"internal/clock internal/config internal/limit",
+	"broker/share/locks":      "protocol",
+	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
+	"broker/telemetry":        "metadata protocol internal/config",
+	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
+		"internal/clock internal/hanging internal/pattern",
 
-	"broker/network":                   {"internal/limit", "log", "auth", "protocol", "platform"}, // knows a Handler, never the broker
-	"internal/config":                  {"log", "metadata", "protocol"},
-	"broker/request":                   {"internal/clock", "broker/audit", "internal/config", "broker/quota", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/admin":                     {"broker/audit", "internal/config", "internal/loggers", "broker/quota", "broker/security", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/fetch":                     {"broker/request", "broker/quota", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/produce":                   {"broker/request", "broker/quota", "broker/network", "broker/txn", "replication", "log", "metadata", "acl", "protocol"},
-	"broker/group":                     {"internal/clock", "broker/coordinator", "broker/coordinator/internaltopic", "broker/audit", "internal/pattern", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/coordinator":               {"internal/clock", "protocol"},
-	"internal/clock":                   {},
-	"internal/health":                  {"internal/config", "internal/drift", "broker/txn/hanging", "broker/network", "log", "metadata", "acl"},
-	"internal/drift":                   {"internal/config", "log", "metadata", "protocol"},
-	"internal/limit":                   {},
-	"broker/quota":                     {"internal/limit", "metadata", "auth"},
-	"internal/web/console":             {"internal/stats", "internal/web", "broker/interbroker", "internal/schema/serde", "broker/request", "acl", "auth", "protocol"},
-	"internal/stats":                   {"internal/limit", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
-	"internal/web/monitor":             {"internal/exposition", "acl", "auth"},
-	"broker/audit":                     {"internal/limit", "auth"},
-	"internal/exposition":              {"platform"},
-	"internal/web":                     {"broker/audit", "internal/config", "internal/limit", "broker/request", "broker/security", "auth", "acl", "protocol"},
-	"broker/interbroker":               {"broker/audit", "internal/config", "auth", "acl", "protocol"},
-	"internal/loggers":                 {},
-	"internal/pattern":                 {},
-	"internal/web/registry":            {"internal/schema/avro", "internal/schema/document", "internal/schema/jsonschema", "internal/schema/protobuf", "internal/web", "broker/coordinator/internaltopic", "broker/interbroker/brokerclient", "broker/quota", "broker/request", "log", "metadata", "acl", "auth", "protocol"},
-	"internal/web/rest":                {"internal/web", "internal/pattern", "internal/limit", "internal/schema/serde", "broker/request", "metadata", "auth", "acl", "protocol/compress"},
-	"internal/schema/avro":             {"internal/schema/document"},
-	"internal/schema/document":         {},
-	"internal/schema/jsonschema":       {"internal/schema/document", "internal/pattern"},
-	"internal/schema/serde":            {"internal/schema/avro", "internal/schema/document", "internal/schema/jsonschema", "internal/schema/protobuf", "protocol"},
-	"internal/schema/protobuf":         {"internal/schema/document"},
-	"broker/share":                     {"internal/clock", "internal/limit", "broker/share/locks", "internal/config", "broker/group", "broker/coordinator/internaltopic", "broker/interbroker/brokerclient", "broker/share/sharestate", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/share/locks":               {"protocol"},
-	"broker/lifecycle":                 {"internal/config", "broker/quota", "broker/request", "replication", "log", "metadata", "protocol"},
-	"broker/interbroker/brokerclient":  {"internal/config", "broker/interbroker", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/coordinator/internaltopic": {"broker/coordinator", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/share/sharestate":          {"broker/coordinator", "broker/share/locks", "protocol"},
-	"broker/txn":                       {"broker/txn/hanging", "internal/clock", "broker/coordinator", "broker/group", "broker/coordinator/internaltopic", "internal/pattern", "broker/interbroker/brokerclient", "broker/request", "broker/network", "replication", "log", "metadata", "auth", "acl", "protocol"},
-	"broker/txn/hanging":               {"broker/coordinator", "protocol"},
-	"broker/security":                  {"broker/audit", "internal/clock", "internal/config", "acl", "auth", "metadata", "protocol"},
-	"broker/telemetry":                 {"internal/config", "metadata", "protocol"},
+	// Helpers, which know no broker.
+	"internal/clock":      "",
+	"internal/config":     "log metadata protocol",
+	"internal/drift":      "log metadata protocol internal/config",
+	"internal/exposition": "internal/platform",
+	"internal/hanging":    "protocol broker/coordinator",
+	"internal/limit":      "",
+	"internal/loggers":    "",
+	"internal/owner":      "",
+	"internal/pattern":    "",
+	"internal/platform":   "",
+	"internal/probe":      "",
+	"internal/records":    "protocol",
+	"internal/schema":     "protocol internal/pattern",
 
-	"internal/records": {"protocol"},
-	"internal/backup":  {"internal/records", "internal/schema/serde", "metadata", "acl", "platform"},
+	// What stands around the broker.
+	"internal/health":       "acl log metadata protocol broker/network internal/config internal/drift internal/hanging",
+	"internal/stats":        core + "broker/request internal/limit",
+	"internal/web":          "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
+	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/limit internal/ops internal/schema internal/stats internal/web",
+	"internal/web/monitor":  "acl auth internal/exposition",
+	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/web",
+	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/pattern internal/schema internal/web",
+	"internal/balance":      "internal/clientconf internal/config internal/ops",
+	"internal/node": core + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
+		"broker broker/audit broker/interbroker broker/network broker/request broker/security " +
+		"internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/platform " +
+		"internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
+	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +
+		"internal/clock internal/config internal/node internal/ops internal/platform internal/testkit/inspect",
 
-	"cmd":   {"internal", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
-	"tests": {"cmd", "internal/crashfs", "broker", "replication", "log", "metadata", "zkstore", "auth", "acl", "protocol", "platform"},
+	// Tools.
+	"internal/clientconf": "auth broker/interbroker internal/config",
+	"internal/ops":        "acl metadata protocol internal/health",
+	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
+	"internal/bundle":     "internal/config",
+	"internal/devcluster": "internal/owner internal/probe",
+	"internal/doctor":     "acl auth log broker/interbroker broker/security internal/config internal/drift internal/node internal/platform internal/probe",
+	"internal/kafkatools": "log protocol internal/config internal/node internal/recordjson",
+	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
+	"internal/recordjson": "protocol broker/txn internal/config",
+	"internal/testbroker": "brokertest",
+	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/config internal/hanging " +
+		"internal/health internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
+	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
+		"internal/loggers internal/migrate internal/node internal/platform internal/testbroker",
+	"cmd": "internal/cli internal/cli/nodecmd",
+
+	// Tests and packaging.
+	"internal/testkit":         "acl log metadata protocol",
+	"internal/crashfs":         "",
+	"internal/testkit/inspect": "metadata broker internal/node",
+	"tests":                    core + "metadata/raftstore broker broker/lifecycle internal/clientconf internal/config internal/testkit",
+	"deploy":                   "",
 }
 
-// hidden are packages that only some rooms may know: which store runs is cmd's to know.
-var hidden = map[string][]string{
-	"metadata/raftstore":   {"cmd", "tests", "metadata"},
-	"metadata/kraftstore":  {"cmd", "tests", "metadata"},
-	"metadata/switchstore": {"cmd", "tests", "metadata"},
-	"zkstore":              {"cmd", "tests", "zkstore"},
+const (
+	core    = "acl auth log metadata protocol replication "
+	handler = core + "broker/network broker/request "
+)
+
+// source is a Go file of the repository.
+type source struct {
+	name string // relative to the root, with slashes
+	file *ast.File
 }
 
-func TestImportsPointOneWay(t *testing.T) {
-	root, err := filepath.Abs("..")
+func (s source) pkg() string  { return path.Dir(s.name) }
+func (s source) isTest() bool { return strings.HasSuffix(s.name, "_test.go") }
+
+func (s source) imports() (paths []string) {
+	for _, spec := range s.file.Imports {
+		imported, _ := strconv.Unquote(spec.Path.Value)
+		paths = append(paths, imported)
+	}
+	return paths
+}
+
+var positions = token.NewFileSet()
+
+var parseAll = sync.OnceValues(func() (all []source, err error) {
+	err = filepath.WalkDir("..", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == "..":
+			return err
+		case d.IsDir() && (strings.HasPrefix(d.Name(), ".") || slices.Contains([]string{"testdata", "node_modules", "bin", "dist"}, d.Name())):
+			return filepath.SkipDir
+		case d.IsDir() || !strings.HasSuffix(name, ".go"):
+			return nil
+		}
+		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
+		all = append(all, source{name: strings.TrimPrefix(filepath.ToSlash(name), "../"), file: file})
+		return err
+	})
+	return all, err
+})
+
+func sources(t *testing.T) []source {
+	t.Helper()
+	all, err := parseAll()
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+	return all
+}
+
+// entryOf returns the entry of allowed that a package falls under, or "" if there is none.
+func entryOf(pkg string) string {
+	for ; pkg != "."; pkg = path.Dir(pkg) {
+		if _, ok := allowed[pkg]; ok {
+			return pkg
 		}
-		if d.IsDir() && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "node_modules") && path != root {
-			return filepath.SkipDir
+	}
+	return ""
+}
+
+// The rule is about what a package is built from. Its tests may start a whole node, and so import what stands above it.
+func TestImportsPointOneWay(t *testing.T) {
+	for _, s := range sources(t) {
+		from := entryOf(s.pkg())
+		if from == "" {
+			t.Errorf("package %s has no entry in the table", s.pkg())
+			continue
 		}
-		if d.IsDir() || !strings.HasSuffix(path, ".go") {
-			return nil
-		}
-		rel, _ := filepath.Rel(root, path)
-		room, known := entryOf(filepath.ToSlash(filepath.Dir(rel)))
-		if strings.HasPrefix(filepath.ToSlash(rel), "brokertest/") {
-			return nil // wires a whole program, as cmd does
-		}
-		if !known || strings.HasPrefix(filepath.ToSlash(rel), "tests/compat/interop/goclients/") {
-			return nil
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
-		if err != nil {
-			return err
-		}
-		isTest := strings.HasSuffix(path, "_test.go") || strings.HasSuffix(filepath.Dir(path), "test") // authtest and the like
-		for _, spec := range file.Imports {
-			imported, _ := strconv.Unquote(spec.Path.Value)
+		for _, imported := range s.imports() {
 			imported, ours := strings.CutPrefix(imported, module)
-			if !ours {
+			if to := entryOf(imported); ours && !s.isTest() && to != from && !slices.Contains(strings.Fields(allowed[from]), to) {
+				t.Errorf("%s imports %s; %s may import %s", s.name, imported, from, allowed[from])
+			}
+		}
+	}
+}
+
+func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
+	imports := map[string][]string{}
+	for _, s := range sources(t) {
+		if !s.isTest() {
+			imports[module+s.pkg()] = append(imports[module+s.pkg()], s.imports()...)
+		}
+	}
+	importer := map[string]string{module + "broker": ""}
+	for queue := []string{module + "broker"}; len(queue) > 0; queue = queue[1:] {
+		for _, imported := range imports[queue[0]] {
+			if _, seen := importer[imported]; !seen {
+				importer[imported] = queue[0]
+				queue = append(queue, imported)
+			}
+		}
+	}
+	for pkg, by := range importer {
+		for _, unwanted := range []string{module + "internal/web", module + "internal/schema", module + "internal/balance", "protobuf", "protocompile", "html/template"} {
+			if strings.Contains(pkg, unwanted) {
+				t.Errorf("the broker depends on %s, through %s", pkg, by)
+			}
+		}
+	}
+}
+
+// A release makes every public package a promise. Users need only brokertest.
+func TestFewPackagesArePublic(t *testing.T) {
+	const limit = 45
+	public := map[string]bool{}
+	for _, s := range sources(t) {
+		top, _, _ := strings.Cut(s.name, "/")
+		if s.isTest() || s.file.Name.Name == "main" || top == "deploy" || slices.Contains(strings.Split(s.pkg(), "/"), "internal") { // deploy has its own modules
+			continue
+		}
+		public[s.pkg()] = true
+		if top == "tests" || top == "cmd" {
+			t.Errorf("%s can be imported from outside", s.name)
+		}
+	}
+	t.Logf("%d packages can be imported from outside", len(public))
+	if len(public) > limit {
+		t.Errorf("more than %d packages are public: %v", limit, slices.Sorted(maps.Keys(public)))
+	}
+}
+
+func TestFunctionsAreShort(t *testing.T) {
+	const limit = 100
+	for _, s := range sources(t) {
+		for _, d := range s.file.Decls {
+			f, ok := d.(*ast.FuncDecl)
+			if !ok {
 				continue
 			}
-			if !mayImport(room, imported) && !isTest {
-				t.Errorf("%s imports %s: %s may import %v", rel, imported, room, allowed[room])
-			}
-			for secret, knowers := range hidden {
-				top, _, _ := strings.Cut(room, "/")
-				if strings.HasPrefix(imported, secret) && !slices.Contains(knowers, top) && !isTest {
-					t.Errorf("%s imports %s, which only %v may", rel, imported, knowers)
-				}
+			if lines := positions.Position(f.End()).Line - positions.Position(f.Pos()).Line + 1; lines > limit {
+				t.Errorf("%s: %s has %d lines, more than %d", s.name, f.Name.Name, lines, limit)
 			}
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
-}
-
-// entryOf returns the entry of allowed that a package falls under.
-func entryOf(pkg string) (string, bool) {
-	for {
-		if _, ok := allowed[pkg]; ok {
-			return pkg, true
-		}
-		i := strings.LastIndexByte(pkg, '/')
-		if i < 0 {
-			return "", false
-		}
-		pkg = pkg[:i]
-	}
-}
-
-// mayImport says whether packages of an entry may import a package.
-func mayImport(entry, imported string) bool {
-	if to, _ := entryOf(imported); to == entry {
-		return true
-	}
-	return slices.ContainsFunc(allowed[entry], func(may string) bool {
-		return imported == may || strings.HasPrefix(imported, may+"/")
-	})
 }

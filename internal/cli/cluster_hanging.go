@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
+	"github.com/barnabas-broker/barnabas/internal/hanging"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
+	"github.com/barnabas-broker/barnabas/internal/hanging"
 )
 
 // hangingInterval is the time between two looks at the open transactions. The coordinators are asked only about those

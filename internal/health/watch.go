@@ -11,8 +11,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
-	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/internal/hanging"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )

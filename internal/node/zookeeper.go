@@ -82,7 +82,7 @@ func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int
 }
 
 // openZooKeeper opens the store on the ensemble that zookeeper.connect names.
-func (s *Node) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
+func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
 	b := c.Broker()
 	options, err := zooKeeperOptions(c, logger)
 	if err != nil {
@@ -91,11 +91,11 @@ func (s *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	if options.Dial, err = dialBrokers(c, running); err != nil {
 		return err
 	}
-	options.NodeID, options.ClusterID, options.Controller = s.logs.NodeID(), s.logs.ClusterID(), decisions
+	options.NodeID, options.ClusterID, options.Controller = n.logs.NodeID(), n.logs.ClusterID(), decisions
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
 	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
-	options.EmptyDisk = s.logs.Count() == 0 && !slices.ContainsFunc(b.LogDirs, func(dir string) bool {
+	options.EmptyDisk = n.logs.Count() == 0 && !slices.ContainsFunc(b.LogDirs, func(dir string) bool {
 		_, err := log.ReadMetaProperties(log.OS{}, dir)
 		return err == nil
 	})
@@ -110,11 +110,11 @@ func (s *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, which needs no ZooKeeper, start with --override zookeeper.connect=)",
 			err, b.ZooKeeper.Connect)
 	}
-	if n := s.logs.Count(); n > 0 && opened.Image().TopicCount() == 0 {
+	if count := n.logs.Count(); count > 0 && opened.Image().TopicCount() == 0 {
 		return errors.Join(fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
-			n, b.ZooKeeper.Connect), opened.Close())
+			count, b.ZooKeeper.Connect), opened.Close())
 	}
-	s.store = opened
+	n.store = opened
 	return nil
 }
 
