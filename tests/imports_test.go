@@ -113,7 +113,7 @@ var allowed = map[string]string{
 	"internal/testkit":         "acl log metadata protocol",
 	"internal/crashfs":         "",
 	"internal/testkit/inspect": "metadata broker internal/node",
-	"tests":                    core + "metadata/raftstore broker broker/lifecycle internal/clientconf internal/config internal/testkit",
+	"tests":                    core + "metadata/raftstore broker broker/lifecycle internal/clientconf internal/crashfs internal/config internal/testkit",
 	"deploy":                   "",
 }
 
