@@ -22,6 +22,9 @@ const (
 	fetchBytes     = 16 << 20
 	partitionBytes = 1 << 20
 	retryPause     = 100 * time.Millisecond
+	// remoteWaitMs is the longest wait of a fetch. A fetch asks for no minimum of bytes, so only a read from remote storage
+	// waits, on brokers that have no limit of their own for that.
+	remoteWaitMs = 5000
 )
 
 // Range is the offsets from Start up to End, without End, of one partition.
@@ -51,7 +54,10 @@ func (e *ReadError) Error() string {
 
 func (e *ReadError) Unwrap() error { return e.Err }
 
-var errTruncated = errors.New("the partition has lost records that were read already, by an unclean election")
+var (
+	errTruncated = errors.New("the partition has lost records that were read already, by an unclean election")
+	errRemote    = errors.New("the broker has not got the records from its remote storage in time")
+)
 
 // Read passes the records of the ranges to each, in order within a partition, without control records. It returns nil only
 // if it has read all ranges. Otherwise it returns a [ReadError], the error of each, or that of ctx. A partition may be in
@@ -142,7 +148,7 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	}
 	wg.Wait()
 	for i, leader := range leaders {
-		advanced, err := r.takeResponse(byLeader[leader], responses[i], errs[i])
+		advanced, err := r.takeResponse(ctx, byLeader[leader], responses[i], errs[i])
 		if err != nil {
 			return false, err
 		}
@@ -184,6 +190,7 @@ func (r *reader) request(cursors []*cursor) *kmsg.FetchRequest {
 	req.ReplicaID = -1
 	req.SessionEpoch = -1
 	req.MaxBytes = fetchBytes
+	req.MaxWaitMillis = remoteWaitMs
 	if r.options.Committed {
 		req.IsolationLevel = 1
 	}
@@ -203,7 +210,7 @@ func (r *reader) request(cursors []*cursor) *kmsg.FetchRequest {
 }
 
 // takeResponse advances the cursors of one leader by its response, or by the error of its request.
-func (r *reader) takeResponse(cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
+func (r *reader) takeResponse(ctx context.Context, cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
 	type key struct {
 		topic     string
 		topicID   kadm.TopicID // from v13 on, a response has the id instead of the name
@@ -235,7 +242,7 @@ func (r *reader) takeResponse(cursors []*cursor, resp *kmsg.FetchResponse, err e
 		case len(p.RecordBatches) > 0:
 			fatal = r.takeBatches(c, p)
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
-			c.Start = c.End
+			fatal = r.takeEmptyAnswer(ctx, c)
 		}
 		if fatal != nil {
 			return false, fatal
@@ -243,6 +250,36 @@ func (r *reader) takeResponse(cursors []*cursor, resp *kmsg.FetchResponse, err e
 		moved = moved || c.Start > before
 	}
 	return moved, nil
+}
+
+// takeEmptyAnswer ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed
+// the rest. Apache Kafka gives the same answer when a read from remote storage (KIP-405) takes too long. So the range stays
+// if it begins below the first offset on the leader's own disk.
+func (r *reader) takeEmptyAnswer(ctx context.Context, c *cursor) error {
+	const (
+		earliestLocal        = -4 // the timestamp that asks for that offset
+		earliestLocalVersion = 8  // brokers without this version of ListOffsets have no remote storage
+	)
+	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
+	defer cancel()
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition = c.Partition
+	p.Timestamp = earliestLocal
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	resp, err := req.RequestWith(ctx, r.client.Broker(int(c.leader)))
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return c.noteRetriable(err)
+	}
+	switch local := resp.Topics[0].Partitions[0]; {
+	case resp.Version < earliestLocalVersion:
+	case local.ErrorCode != 0:
+		return c.noteRetriable(kerr.ErrorForCode(local.ErrorCode))
+	case c.Start < local.Offset:
+		return c.noteRetriable(errRemote)
+	}
+	c.Start = c.End
+	return nil
 }
 
 // readableEnd returns the offset up to which the partition could be read at the time of a response.
