@@ -64,22 +64,24 @@ func readAll(t *testing.T, c *Cluster, topic string) (all []*kgo.Record) {
 	return all
 }
 
-// afterFetch is a hook that runs once, before the client sees the response to a fetch.
-type afterFetch struct {
+// afterResponse is a hook that runs once, before the client sees a response of one API.
+type afterResponse struct {
+	key kmsg.Key
+
 	mu sync.Mutex
 	do func()
 }
 
-func (a *afterFetch) arm(do func()) {
+func (a *afterResponse) arm(do func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.do = do
 }
 
-func (a *afterFetch) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+func (a *afterResponse) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if key == int16(kmsg.Fetch) && a.do != nil {
+	if key == int16(a.key) && a.do != nil {
 		a.do()
 		a.do = nil
 	}
@@ -104,7 +106,7 @@ func TestCompactionDuringAReadLosesNoKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			broker := brokertest.Start(t, "log.cleaner.backoff.ms=20")
-			hook := &afterFetch{}
+			hook := &afterResponse{key: kmsg.Fetch}
 			source, writer, target := connect(t, broker, kgo.WithHooks(hook)), connect(t, broker), connect(t, brokertest.Start(t))
 			create(t, writer, "accounts", 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0"})
 			write := func(first, end int) error {
@@ -193,22 +195,61 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 
 // The producers of a deleted topic go on as soon as it exists.
 func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
-	source, target := connect(t, brokertest.Start(t)), connect(t, brokertest.Start(t))
-	for _, c := range []*Cluster{source, target} {
-		create(t, c, "orders", 1, nil)
-	}
+	broker, hook := brokertest.Start(t), &afterResponse{key: kmsg.InitProducerID}
+	source, target, producer := connect(t, brokertest.Start(t)), connect(t, broker, kgo.WithHooks(hook)), connect(t, broker)
+	create(t, source, "orders", 1, nil)
+	create(t, source, "payments", 1, nil)
 	must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"}).FirstErr())
 	_, err := source.commit(t.Context(), "orders", []Offset{{Group: "billing", Offset: 2}})
 	must(t, err)
 	plan, err := PlanRestore(t.Context(), target, save(t, source, "orders"), RestoreOptions{})
 	must(t, err)
-	must(t, target.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	hook.arm(func() {
+		if err := producer.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+			t.Error(err)
+		}
+	})
 	done, err := plan.Execute(t.Context())
-	must(t, err)
+	if err == nil || !strings.Contains(err.Error(), "at the same time") || len(done.Topics) != 2 {
+		t.Errorf("the restore of %d topics ended with %v", len(done.Topics), err)
+	}
 	offsets, err := target.committedOffsets(t.Context(), "orders")
 	must(t, err)
-	if len(done.Warnings) != 1 || !slices.Equal(offsets, []Offset{{Group: "billing"}}) {
-		t.Errorf("warnings %q, offsets %v", done.Warnings, offsets)
+	if !slices.Equal(offsets, []Offset{{Group: "billing"}}) {
+		t.Errorf("offsets %v", offsets)
+	}
+}
+
+func TestSecondOfTwoPlannedRestoresWritesNothing(t *testing.T) {
+	source, target := connect(t, brokertest.Start(t)), connect(t, brokertest.Start(t))
+	for _, c := range []*Cluster{source, target} {
+		create(t, c, "orders", 1, nil)
+	}
+	must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	dir := save(t, source, "orders")
+	first, err := PlanRestore(t.Context(), target, dir, RestoreOptions{})
+	must(t, err)
+	second, err := PlanRestore(t.Context(), target, dir, RestoreOptions{})
+	must(t, err)
+	_, err = first.Execute(t.Context())
+	must(t, err)
+	_, err = second.Execute(t.Context())
+	if n := len(readAll(t, target, "orders")); err == nil || n != 1 {
+		t.Errorf("the second restore ended with %v, and the topic has %d records", err, n)
+	}
+}
+
+// The source keeps its records by a setting in its file, which no backup has.
+func TestPlanWarnsOfRecordsThatRetentionDeletesAtOnce(t *testing.T) {
+	source, target := connect(t, brokertest.Start(t, "log.retention.hours=-1")), connect(t, brokertest.Start(t, "log.retention.hours=168"))
+	for name, settings := range map[string]map[string]string{"orders": nil, "kept": {"retention.ms": "-1"}, "compacted": {"cleanup.policy": "compact"}} {
+		create(t, source, name, 1, settings)
+		must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: name, Key: []byte("k"), Timestamp: time.Now().AddDate(0, -1, 0)}).FirstErr())
+	}
+	plan, err := PlanRestore(t.Context(), target, save(t, source, "*"), RestoreOptions{})
+	must(t, err)
+	if len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], "orders has retention.ms=604800000") {
+		t.Errorf("warnings %q", plan.Warnings)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -68,6 +69,25 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 		}
 	}
 	return nil
+}
+
+// retentionWarnings warns if the target's retention deletes records as soon as they are written. The source may have kept them
+// by a setting in the files of its brokers. The plan is to set the given defaults for all brokers first.
+func (t *transfer) retentionWarnings(defaults map[string]string, now time.Time) []string {
+	setting := func(key string) string {
+		if t.exists {
+			return t.settings[key]
+		}
+		return cmp.Or(t.Settings[key], defaults["log."+key], t.settings[key])
+	}
+	retentionMs, err := strconv.ParseInt(setting("retention.ms"), 10, 64)
+	deletesByTimestamp := err == nil && retentionMs >= 0 && strings.Contains(setting("cleanup.policy"), "delete") && !t.keepsNoTimestamps()
+	if !deletesByTimestamp || t.summary.oldest <= 0 || now.UnixMilli()-t.summary.oldest <= retentionMs {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has retention.ms=%d in the target, which soon deletes its records from before %s; "+
+		"to keep them, give the topic a longer retention.ms there first, or create it with one",
+		t.Name, retentionMs, time.UnixMilli(now.UnixMilli()-retentionMs).UTC().Format(time.RFC3339))}
 }
 
 // keepsNoTimestamps reports whether the topic in the target replaces the timestamps of records.

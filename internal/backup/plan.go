@@ -2,8 +2,10 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -14,6 +16,7 @@ type Report struct {
 	Schemas       []Schema      `json:"schemas"` // the versions that the target's registry lacks
 	ClusterConfig               // the ACLs that the target lacks, and all quotas and settings
 	Warnings      []string      `json:"-"`
+	IsComplete    bool          `json:"-"` // Execute has written everything; it can still have returned an error
 }
 
 // TopicReport is the part of a [Report] about one topic, by its name in the target.
@@ -34,7 +37,7 @@ type Plan struct {
 	target    *Cluster
 	transfers []*transfer
 	// checksSchemasLate is set if the first transfer is the registry's own topic. That should bring all schemas with their
-	// ids, so the schemas of the other topics are compared with the registry only afterwards.
+	// ids, so those that the registry lacks are looked for only afterwards.
 	checksSchemasLate bool
 }
 
@@ -54,11 +57,18 @@ func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool)
 		if err := t.check(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
 			return err
 		}
-		if keepSchemas && !p.checksSchemasLate {
-			if err := p.addSchemas(ctx, t); err != nil {
-				return err
-			}
+		switch {
+		case keepSchemas && !p.checksSchemasLate:
+			err = p.addSchemas(ctx, t)
+		case keepSchemas && transfers[0].report().Present == 0 && p.target.hasRegistryFor(&t.Topic):
+			// A registry that keeps its schemas elsewhere can have the ids already. One that has a part of _schemas is not
+			// asked, because the rest may replace what it shows.
+			_, err = p.target.missingSchemas(ctx, &t.Topic, t.summary.ids.sorted())
 		}
+		if err != nil {
+			return err
+		}
+		p.Warnings = append(p.Warnings, t.retentionWarnings(p.Settings, time.Now())...)
 		report := t.report()
 		report.Created = !t.exists
 		report.Records = t.summary.records - report.Present
@@ -71,7 +81,7 @@ func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool)
 
 func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
 	ids := t.summary.ids.sorted()
-	missing, err := p.target.missingSchemas(ctx, &t.Topic, ids)
+	missing, err := p.target.schemasToImport(ctx, &t.Topic, ids)
 	if err != nil {
 		return err
 	}
@@ -91,6 +101,9 @@ func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
 //
 // Schemas come first, because the registry can refuse an id that no check could see. ACLs come before the records, so that
 // these are never unprotected.
+//
+// Records of other producers between those of a topic are an error, unless the plan appends. Execute still writes the rest,
+// because no later run could resume that topic.
 func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 	done.Topics = []TopicReport{}
 	if err := p.target.importSchemas(ctx, p.Schemas); err != nil {
@@ -109,23 +122,30 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 		return done, err
 	}
 	done.ClusterConfig = p.ClusterConfig
+	var mixed error
 	for _, t := range p.transfers {
 		if p.checksSchemasLate {
 			imported, err := p.target.completeSchemas(ctx, &t.Topic)
 			if err != nil {
-				return done, err
+				return done, errors.Join(mixed, err)
 			}
 			done.Schemas = append(done.Schemas, imported...)
 		}
 		report, isInterleaved, err := t.execute(ctx, p.target)
 		done.Topics = append(done.Topics, report)
-		if isInterleaved {
+		switch {
+		case isInterleaved && t.onExisting == appendToExisting:
 			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers, or another run of this command, have written to %s at the same time; "+
 				"groups resume no later than the first such record, and may read records twice", t.Name))
+		case isInterleaved:
+			mixed = errors.Join(mixed, &Error{What: t.Name + " may have records twice, or old ones after new ones",
+				Why:    "other producers, or another run of this command, have written to it at the same time",
+				Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, save its records if they are new, delete the topic, and begin again."})
 		}
 		if err != nil {
-			return done, err
+			return done, errors.Join(mixed, err)
 		}
 	}
-	return done, nil
+	done.IsComplete = true
+	return done, mixed
 }

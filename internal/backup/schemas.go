@@ -237,22 +237,34 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 			missing = append(missing, s)
 		}
 	}
+	return missing, nil
+}
+
+// schemasToImport is like missingSchemas, but also returns an error if the client may not import them.
+func (c *Cluster) schemasToImport(ctx context.Context, t *Topic, ids []int) ([]Schema, error) {
+	missing, err := c.missingSchemas(ctx, t, ids)
 	if len(missing) == 0 {
-		return nil, nil
+		return nil, err
 	}
-	return missing, c.checkMayAlter(ctx, what)
+	return missing, c.checkMayAlter(ctx, "cannot keep the schema ids of "+t.Name)
+}
+
+// hasRegistryFor reports whether a topic brings schemas and the cluster has a registry, even one that cannot be reached.
+func (c *Cluster) hasRegistryFor(t *Topic) bool {
+	if len(t.Schemas) == 0 {
+		return false
+	}
+	registry, err := c.Registry()
+	return registry != nil || err != nil
 }
 
 // completeSchemas imports the schemas of a topic that the registry lacks although the topic _schemas has been written: the
 // registry of the source or of the target keeps its schemas elsewhere. A cluster without a registry is left as it is.
 func (c *Cluster) completeSchemas(ctx context.Context, t *Topic) (imported []Schema, err error) {
-	if len(t.Schemas) == 0 {
+	if !c.hasRegistryFor(t) {
 		return nil, nil
 	}
-	if registry, err := c.Registry(); registry == nil && err == nil {
-		return nil, nil
-	}
-	if imported, err = c.missingSchemas(ctx, t, nil); err != nil {
+	if imported, err = c.schemasToImport(ctx, t, nil); err != nil {
 		return nil, err
 	}
 	return imported, c.importSchemas(ctx, imported)

@@ -148,11 +148,9 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	if t.source == nil {
 		return report, false, nil
 	}
-	bases := make([]int64, t.Partitions) // by partition: the offset that the first record of the source is to get
-	if t.exists && t.onExisting == appendToExisting {
-		if bases, err = target.offsets(ctx, t.Name, target.admin().ListEndOffsets); err != nil {
-			return report, false, err
-		}
+	bases, err := t.baseOffsets(ctx, target)
+	if err != nil {
+		return report, false, err
 	}
 	w, err := newWriter(target, t.Name, t.batchLimit())
 	if err != nil {
@@ -182,6 +180,25 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	}
 	report.Groups, err = target.commit(ctx, t.Name, positions)
 	return report, w.isInterleaved, err
+}
+
+// baseOffsets returns, by partition, the offset that the first record of the source is to get. Hours can pass between the
+// check and the turn of a topic, so it returns an error if a partition that is to be written has grown since.
+func (t *transfer) baseOffsets(ctx context.Context, target *Cluster) ([]int64, error) {
+	if !t.exists {
+		return make([]int64, t.Partitions), nil
+	}
+	ends, err := target.offsets(ctx, t.Name, target.admin().ListEndOffsets)
+	if err != nil || t.onExisting == appendToExisting {
+		return ends, err
+	}
+	for p, end := range ends {
+		if present := t.present[int32(p)]; end != present && present < t.summary.byPartition[int32(p)] {
+			return nil, &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("partition %d has changed in the target since the check", p),
+				Advice: "Stop its producers and any other run of this command, then run it again."}
+		}
+	}
+	return make([]int64, t.Partitions), nil
 }
 
 func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetMap) error {

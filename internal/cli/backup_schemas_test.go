@@ -140,6 +140,9 @@ func TestSchemasTopicDoesNotReplaceTheCheckOfAnotherRegistry(t *testing.T) {
 	dir := withPayment(t).backup("*")
 	other, to := withRegistry(t), oneBroker(t)
 	other.register("logins-value", loginSchema)
-	to.expect("belongs to another schema", to.run(1, "restore", dir, "--execute", "--registry", "http://"+other.brokers[0].Address("HTTP")))
+	registry := "http://" + other.brokers[0].Address("HTTP")
+	to.expect("belongs to another schema", to.run(1, "restore", dir, "--registry", registry))
+	to.expect("belongs to another schema", to.run(1, "restore", dir, "--execute", "--registry", registry))
+	to.run(1, "topic", "describe", "_schemas")
 	to.run(1, "topic", "describe", "payments")
 }

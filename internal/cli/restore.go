@@ -80,7 +80,7 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 	done, err := plan.Execute(e.ctx)
 	e.printWarnings(done.Warnings)
 	verb := "restored"
-	if err != nil {
+	if !done.IsComplete {
 		verb = "restored only"
 		defer fmt.Fprintln(e.stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
 	}
