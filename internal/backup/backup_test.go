@@ -288,3 +288,25 @@ func TestOnlyCompactionExplainsAGapInARestoredTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreDoesNotShortenTheRetentionOfOtherRecords(t *testing.T) {
+	source, target := connect(t, brokertest.Start(t)), connect(t, brokertest.Start(t, "log.retention.hours=168"))
+	create(t, target, "empty", 1, nil)
+	write := func(topic string, settings map[string]string) {
+		create(t, target, topic, 1, settings)
+		must(t, target.Client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
+	}
+	plan := func(retentionMs string) error {
+		must(t, source.setDefaults(t.Context(), map[string]string{"log.retention.ms": retentionMs}, false))
+		_, err := PlanRestore(t.Context(), target, save(t, source), RestoreOptions{})
+		return err
+	}
+	write("own", map[string]string{"retention.ms": "-1"})
+	must(t, plan("1000"))
+	write("orders", nil)
+	must(t, plan("-1"))
+	must(t, plan("999999999999"))
+	if err := plan("1000"); err == nil || !strings.Contains(err.Error(), "records of orders") {
+		t.Errorf("the plan ended with %v", err)
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -275,4 +277,54 @@ func alterError(results kadm.AlterConfigsResponses, err error, resource string) 
 		}
 	}
 	return wrapError(err, "cannot change the settings of %s", resource)
+}
+
+// checkKeepsRecords returns an error if new settings for all brokers would let the cluster delete records that it keeps now.
+func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]string) error {
+	all, err := c.metadata(ctx)
+	names := ordinaryTopics(all.Topics)
+	if err != nil || len(names) == 0 || len(defaults) == 0 {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	described, err := c.admin().DescribeTopicConfigs(limited, names...)
+	if err != nil {
+		return wrapError(err, "cannot read settings")
+	}
+	for _, d := range described {
+		if d.Err != nil {
+			return wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", d.Name)
+		}
+		for _, config := range d.Configs {
+			key := "log." + config.Key
+			value, isSet := defaults[key]
+			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !keepsLess(config.Key, value, config.MaybeValue()) {
+				continue
+			}
+			ends, err := c.offsets(ctx, d.Name, c.admin().ListEndOffsets)
+			if err != nil {
+				return err
+			}
+			if slices.Max(ends) > 0 {
+				return &Error{What: "cannot restore " + key + "=" + value, Why: "it could delete records of " + d.Name + ", which has " + config.MaybeValue() + " now",
+					Advice: "Name the topics ('*' for all) to leave the settings out, or set this one first with `barnabas config set cluster`."}
+			}
+		}
+	}
+	return nil
+}
+
+// keepsLess reports whether a topic can lose records when one of its settings changes from present to next.
+func keepsLess(key, next, present string) bool {
+	switch key {
+	case "cleanup.policy":
+		adds := func(policy string) bool { return strings.Contains(next, policy) && !strings.Contains(present, policy) }
+		return adds("delete") || adds("compact")
+	case "retention.ms", "retention.bytes":
+		nextLimit, _ := strconv.ParseInt(strings.TrimSpace(next), 10, 64)
+		presentLimit, _ := strconv.ParseInt(present, 10, 64)
+		return nextLimit >= 0 && (presentLimit < 0 || nextLimit < presentLimit)
+	}
+	return false
 }

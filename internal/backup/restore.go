@@ -103,5 +103,8 @@ func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACL
 	if err := p.target.setQuotas(ctx, p.Quotas, true); err != nil {
 		return err
 	}
+	if err := p.target.checkKeepsRecords(ctx, p.Settings); err != nil {
+		return err
+	}
 	return p.target.setDefaults(ctx, p.Settings, true)
 }
