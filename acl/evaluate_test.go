@@ -88,7 +88,7 @@ func TestLogLineIsApachesWithNamesEscaped(t *testing.T) {
 	}
 }
 
-func TestADryRunAllowsAndSaysWhatItWouldNot(t *testing.T) {
+func TestDryRunAllowsAndReportsDenials(t *testing.T) {
 	a := NewStandardAuthorizer(Options{DryRun: true})
 	d := a.Authorize(auth.Anonymous, netip.MustParseAddr("10.0.0.1"), Read, Topic("t"))
 	if !d.Allowed || !d.DryRun || !d.Refused() || d.Rule() != "DefaultDeny" {

@@ -32,7 +32,7 @@ func script(g *Gate, frames ...[]byte) (actions string, last Verdict) {
 
 const aliceToken = "\x00alice\x00secret"
 
-func TestWhatPassesBeforeAuthentication(t *testing.T) {
+func TestRequestsAllowedBeforeAuthentication(t *testing.T) {
 	versions, bad := versionsFrame(3), request(protocol.KeyAPIVersions, 3, 3, 'a', ' ', 2, '1', 0)
 	handshake, token, metadata := handshakeFrame(1, "PLAIN"), tokenFrame(1, aliceToken), metadataFrame()
 	for _, tt := range []struct {
@@ -508,7 +508,7 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 			v := g.HandleFrame(f)
 			checkGate(t, g, v, &vouched, &closed)
 			if v.Do == Serve && (before == nil || expired) {
-				t.Fatalf("seed %d: served although nobody was there or the session was over", seed)
+				t.Fatalf("seed %d: a request was served without a login or after the session ended", seed)
 			}
 			reached[g.state]++
 		}
@@ -544,7 +544,7 @@ func FuzzGate(f *testing.F) {
 			checkGate(t, g, v, &vouched, &closed)
 		}
 		if vouched {
-			t.Fatal("somebody guessed the password")
+			t.Fatal("the random input guessed the password")
 		}
 	})
 }

@@ -150,17 +150,17 @@ func TestUnknownUsersLookLikeWrongPasswords(t *testing.T) {
 	if !strings.Contains(string(step.Token), "s="+salt("nobody")+",") {
 		t.Fatal("brokers with the same pepper answer differently")
 	}
-	var said []string
+	var messages []string
 	for _, user := range []string{"alice", "nobody", "weak"} {
 		_, err := drive(t, m, franzScram(ScramSHA256, scram.Auth{User: user, Pass: "wrong"}))
 		var f *Failure
 		if !errors.As(err, &f) {
 			t.Fatal(err)
 		}
-		said = append(said, f.Message)
+		messages = append(messages, f.Message)
 	}
-	if said[0] != said[1] || said[0] != said[2] {
-		t.Fatalf("%q", said)
+	if messages[0] != messages[1] || messages[0] != messages[2] {
+		t.Fatalf("%q", messages)
 	}
 }
 

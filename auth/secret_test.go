@@ -58,11 +58,11 @@ func TestSecretsCompare(t *testing.T) {
 	}
 }
 
-// A comparison that ends at the first difference tells by its time how much of a guess was
+// A comparison that ends at the first difference reveals by its duration how much of a guess was
 // right. This package and its mechanisms compare secrets by crypto/subtle or crypto/hmac; the
 // other comparisons of bytes are listed here.
 func TestSecretsAreComparedInConstantTime(t *testing.T) {
-	public := map[string]int{ // comparisons of what is no secret, by file
+	public := map[string]int{ // comparisons of public data, by file
 		"kerberos/accept.go":   3, // names, addresses
 		"kerberos/crypt.go":    1, // the header inside a token that has been decrypted
 		"kerberos/keys.go":     1, // names
@@ -105,7 +105,7 @@ func TestSecretsAreComparedInConstantTime(t *testing.T) {
 				return true
 			})
 			if early != public[filepath.ToSlash(path)] {
-				t.Errorf("%s compares bytes %d times so that the time tells where they differ; %d of these are known to be public", path, early, public[filepath.ToSlash(path)])
+				t.Errorf("%s compares bytes %d times in variable time; %d of these are known to be public", path, early, public[filepath.ToSlash(path)])
 			}
 		}
 		if dir == "." && constantTime == 0 {

@@ -77,7 +77,7 @@ func TestAnswersDoNotWaitForMemory(t *testing.T) {
 }
 
 // Only these requests skip the limit on the memory of requests that are being received.
-func TestRequestsBetweenNodesAreToldFromThoseOfClients(t *testing.T) {
+func TestRequestsBetweenNodesAreDistinguishedFromClientRequests(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
 	for _, tt := range []struct {
 		user string

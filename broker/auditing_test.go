@@ -163,7 +163,7 @@ func TestAdministrativeChangesAreRecordedWithoutSecrets(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeRecordedIsNotDoneWhereTheRecordFailsClosed(t *testing.T) {
+func TestUnrecordedChangeIsRefusedWhenAuditFailsClosed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)

@@ -184,7 +184,7 @@ func TestTheIssuersCertificateIsJudgedByTheLoginModulesTrustStore(t *testing.T) 
 	}
 }
 
-func TestWhoSaysNothingIsDisconnected(t *testing.T) {
+func TestSilentConnectionIsClosed(t *testing.T) {
 	f := newTLSFiles(t)
 	for name, options := range map[string][]string{
 		"SASL": saslOptions("SASL_PLAINTEXT"),

@@ -101,7 +101,7 @@ func setSCRAM(t *testing.T, c *kgo.Client, user, password string) {
 	set(2, sha512.New, sha512.Size)
 }
 
-func TestAPrincipalIsWhoItHasProvedToBe(t *testing.T) {
+func TestPrincipalIsTheAuthenticatedIdentity(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "barnabas.audit.log.file="+filepath.Join(dir, "audit"))...)
 	alice := saslClient(t, b, plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())

@@ -99,7 +99,7 @@ func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
 			hidden, missing := w.call(request(hiddenName)), w.call(request(missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
-				t.Errorf("group %s: the answer tells what is there: %+v, and for what is not %+v", group, hidden, missing)
+				t.Errorf("group %s: the answer reveals that it exists: %+v; for a missing one: %+v", group, hidden, missing)
 			}
 		}
 	}
@@ -113,7 +113,7 @@ func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
 
 // If either of two rights would be enough and the client has neither, the audit log has the refusal. In a dry run it has
 // the refusal that would have followed.
-func TestWhatTwoRightsCouldAllowIsReported(t *testing.T) {
+func TestDenialWithTwoPossibleRightsIsReported(t *testing.T) {
 	for name, dryRun := range map[string]bool{"in force": false, "dry run": true} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.log")
@@ -157,7 +157,7 @@ func TestWhatTwoRightsCouldAllowIsReported(t *testing.T) {
 			}
 			for _, api := range want {
 				if !slices.Contains(told, api) {
-					t.Errorf("nobody is told of %s: %q", api, told)
+					t.Errorf("%s is not reported: %q", api, told)
 				}
 			}
 		})
@@ -182,7 +182,7 @@ func TestAConsumerIsNotReportedForBeingNoBroker(t *testing.T) {
 
 // With barnabas.audit.fail.closed, the broker returns the HMAC of another principal's token only if the audit log has
 // recorded it.
-func TestASecretThatCannotBeRecordedIsNotTold(t *testing.T) {
+func TestSecretIsWithheldIfAuditFails(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
 			missing := sweepCall(t, b, sweepRequest(api.ApiKey, version, missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
-				t.Errorf("%s v%d: the answer tells what is there: %+v, and for what is not %+v", protocol.APIName(api.ApiKey), version, hidden, missing)
+				t.Errorf("%s v%d: the answer reveals that the resource exists: %+v; for a missing one: %+v", protocol.APIName(api.ApiKey), version, hidden, missing)
 			}
 		}
 	}

@@ -136,7 +136,7 @@ func TestMetadataThatCreatesATopicNamesItsLeaderInTheSameAnswer(t *testing.T) {
 
 // A client that asks for a topic that has just been deleted first gets the answer that the topic does not exist. The next
 // answer has the new topic with its leader.
-func TestMetadataThatCreatesADeletedTopicAgainFirstSaysThatItIsGone(t *testing.T) {
+func TestMetadataReportsDeletedTopicBeforeRecreatingIt(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	for version := int16(0); version <= 13; version++ {
 		name := fmt.Sprintf("again-%d", version)

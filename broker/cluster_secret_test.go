@@ -20,7 +20,7 @@ import (
 
 // With a cluster secret, a client on a PLAINTEXT listener cannot act as a broker, even if it sends a broker id. On the
 // same port, a node that knows the secret can.
-func TestOnlyWhoKnowsTheSecretIsABroker(t *testing.T) {
+func TestBrokerRightsRequireClusterSecret(t *testing.T) {
 	text := strings.Repeat("secret", 8)
 	_, follower := startReplicated(t, "barnabas.cluster.secret="+text)
 	if p := follower.fetch(0); protocol.ErrorCode(p.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
@@ -72,7 +72,7 @@ func TestACLsDoNotKeepNodesFromEachOther(t *testing.T) {
 
 // Without an authorizer, a client can get a delegation token for any owner, even for the principal of the nodes. Such a
 // token does not give it the rights of a broker.
-func TestADelegationTokenMakesNobodyABroker(t *testing.T) {
+func TestDelegationTokenGivesNoBrokerRights(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
 		"security.inter.broker.protocol=PLAINTEXT", "barnabas.cluster.secret="+strings.Repeat("secret", 8), "authorizer.class.name=")...)
 	address := kgo.SeedBrokers(b.Address("SASL_PLAINTEXT"))

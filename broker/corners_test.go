@@ -405,7 +405,7 @@ func TestListConfigResourcesNamesATypeOnce(t *testing.T) {
 	}
 }
 
-// The controller may have told this broker of a new topic before the metadata has it. A producer that names the old topic of that name by its
+// The controller may have notified this broker of a new topic before the metadata has it. A producer that names the old topic of that name by its
 // id must not write to the new one.
 func TestProducerWithAnOldTopicIDDoesNotWriteToTheNewTopic(t *testing.T) {
 	b := brokertest.Start(t)

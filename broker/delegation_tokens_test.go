@@ -307,7 +307,7 @@ func TestTokensOfOthersNeedACLs(t *testing.T) {
 // In a dry run of the ACLs, DescribeDelegationToken lists the tokens of other principals, and the audit log records the
 // refusal. The answer leaves out the HMACs of these tokens: with them, a client could still log in as their owners after
 // the dry run.
-func TestADryRunTellsNoSecretsOfTokens(t *testing.T) {
+func TestDryRunHidesTokenSecrets(t *testing.T) {
 	record := filepath.Join(t.TempDir(), "audit")
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey, "barnabas.acl.dry.run=true", "barnabas.audit.log.file="+record)...)
 	alice, bob := plainClient(t, b, "alice", "secret"), plainClient(t, b, "bob", "other")
@@ -387,7 +387,7 @@ func TestTheOldNameOfTheSecretKeyServes(t *testing.T) {
 }
 
 // If a token is removed between the two messages of a login, the login fails.
-func TestATokenRemovedDuringALoginLogsNobodyIn(t *testing.T) {
+func TestLoginFailsIfTokenIsRemovedDuringIt(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey)...)
 	alice := plainClient(t, b, "alice", "secret")
 	made := createToken(t, alice, "", -1)

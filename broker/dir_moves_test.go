@@ -307,7 +307,7 @@ func (commandedStore) HandleRequest(_ context.Context, r kmsg.Request) kmsg.Resp
 }
 
 // On ZooKeeper, a broker has no replicas after its start until the controller sends the first command.
-func TestAMoveGoesOnWhenTheControllerHasToldOfTheReplica(t *testing.T) {
+func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
 	ctx, dirs := context.Background(), []string{t.TempDir(), t.TempDir()}
 	start := func(wrap func(metadata.Store) metadata.Store) (b *broker.Broker, logs *log.Manager, stop func()) {
 		c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dirs[0] + "," + dirs[1]}})
@@ -444,7 +444,7 @@ func TestReplicasLeadAfterTheDirectoryTheyWereMadeInIsRemoved(t *testing.T) {
 	b.Stop()
 	b = start(added)
 	if p := b.Store().Image().Topic("moving").Partitions[0]; p.Leader < 0 {
-		t.Errorf("nobody leads the partition: %+v", p)
+		t.Errorf("the partition has no leader: %+v", p)
 	}
 	ends, err := adminOf(t, b).ListEndOffsets(t.Context(), "moving")
 	if err != nil {

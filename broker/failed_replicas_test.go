@@ -83,7 +83,7 @@ func TestFollowerWhoseDiskFailedStaysOutOfTheISR(t *testing.T) {
 	}
 	topics, err := kadm.NewClient(newClient(t, brokers[2])).ListTopics(t.Context(), "moving")
 	if err != nil || !slices.Equal(topics["moving"].Partitions[0].OfflineReplicas, []int32{2}) {
-		t.Errorf("clients are told of %+v, %v", topics, err)
+		t.Errorf("the metadata for clients is %+v, %v", topics, err)
 	}
 	brokers[0].Restart()
 	waitForMoving(t, brokers[2], "the only replica is back", func(p *metadata.Partition) bool { return p.Leader == 1 })

@@ -278,7 +278,7 @@ func TestEarlyFollowerIsHeld(t *testing.T) {
 	}
 }
 
-func TestLeaderTellsWhereTheFollowersLogParts(t *testing.T) {
+func TestLeaderReportsWhereFollowerLogDiverges(t *testing.T) {
 	_, f := startReplicated(t)
 	r := f.request(5, 0)
 	r.Topics[0].Partitions[0].LastFetchedEpoch = 0

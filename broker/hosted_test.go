@@ -14,7 +14,7 @@ import (
 
 // A broker without a replica of a partition answers that it is not the leader, as Apache Kafka 3.9.2 does. If it answered
 // that the partition does not exist, clients would discard the records after a few retries.
-func TestBrokerWithoutAReplicaSaysThatItDoesNotLead(t *testing.T) {
+func TestBrokerWithoutReplicaAnswersNotLeader(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -19,7 +19,7 @@ import (
 func TestAJAASFileHoldsTheUsersOfListeners(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kafka_server_jaas.conf")
 	err := os.WriteFile(path, []byte(`
-// users of everybody
+// users of all listeners
 KafkaServer {
     org.apache.kafka.common.security.plain.PlainLoginModule required
     username="admin" password="admin-secret"

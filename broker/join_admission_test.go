@@ -7,7 +7,7 @@ import (
 )
 
 // JoinGroup waits for the other members. Their requests must get memory, or it never ends.
-func TestAWaitingJoinKeepsNobodyOut(t *testing.T) {
+func TestWaitingJoinDoesNotBlockOtherRequests(t *testing.T) {
 	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", "socket.request.max.bytes=100000", "queued.max.request.bytes=100000",
 		"group.initial.rebalance.delay.ms=600000")
 	other := dialAddress(t, b.address)

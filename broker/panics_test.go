@@ -48,7 +48,7 @@ func TestAPanicInAnAuthenticationEndsItsConnectionAndNoOther(t *testing.T) {
 	})
 	over()
 	if resp := dialAddress(t, b.address).authenticate("alice", "secret"); resp.ErrorCode != 0 {
-		t.Fatalf("nobody gets in any more: %+v", resp)
+		t.Fatalf("a valid login is refused: %+v", resp)
 	}
 	if text := b.log.String(); !strings.Contains(text, "internal error (panic)") || strings.Contains(text, "a-secret") {
 		t.Error("the log says too little, or too much")

@@ -111,7 +111,7 @@ func TestAPipelineIsAnsweredAsItsRequestsAreOneByOne(t *testing.T) {
 }
 
 // Requests before an invalid frame are carried out and answered.
-func TestWhatComesBeforeABadFrameIsAnswered(t *testing.T) {
+func TestRequestsBeforeBadFrameAreAnswered(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	makeTopic(w, "a")

@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "write documents that are generated")
 
 const protocolSupport = "../docs/protocol-support.md"
 
-func TestDocumentProtocolSupportIsWhatTheTableSays(t *testing.T) {
+func TestDocumentProtocolSupportMatchesTable(t *testing.T) {
 	want := protocolSupportDocument()
 	if *update {
 		if err := os.WriteFile(protocolSupport, want, 0o644); err != nil {

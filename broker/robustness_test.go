@@ -187,7 +187,7 @@ func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	}
 	for waited := 0; b.Broker().Server().BuffersLeft() != slabs; waited++ {
 		if waited > 6000 {
-			t.Fatalf("%d of %d slabs are left when nobody has any", b.Broker().Server().BuffersLeft(), slabs)
+			t.Fatalf("%d of %d slabs are free although none is in use", b.Broker().Server().BuffersLeft(), slabs)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

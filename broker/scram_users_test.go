@@ -25,7 +25,7 @@ func scramClient(t *testing.T, b *brokertest.Broker, user, password string) *kgo
 	return saslClient(t, b, scram.Auth{User: user, Pass: password}.AsSha512Mechanism())
 }
 
-func TestTheFirstUsersAreThereBeforeAnybodyConnects(t *testing.T) {
+func TestInitialUsersExistBeforeFirstConnection(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	if err := os.WriteFile(file, []byte("# more of them\nSCRAM-SHA-512=[name=bob,password=b]\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestTheFirstUsersAreTriedAgain(t *testing.T) {
 		fails bool
 	}{
 		{"no controller for a while", &strugglingStore{errs: []error{protocol.ErrNotController, protocol.ErrRequestTimedOut, protocol.ErrNotController}}, 4, false},
-		{"it happened and nobody said so", &strugglingStore{errs: []error{protocol.ErrRequestTimedOut}, first: true}, 1, false},
+		{"the change was applied but its response was lost", &strugglingStore{errs: []error{protocol.ErrRequestTimedOut}, first: true}, 1, false},
 		{"something else", &strugglingStore{errs: []error{protocol.ErrUnacceptableCredential}}, 1, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -168,7 +168,7 @@ func TestAnswersHideNamesWithoutDescribe(t *testing.T) {
 		for version := k.MinVersion; version <= k.MaxVersion; version++ {
 			for _, req := range []kmsg.Request{sweepRequest(k.ApiKey, version, "t"), all(k.ApiKey, version)} { // bob may read and write t
 				if tells("bob", "other", req) {
-					t.Errorf("%s v%d tells", protocol.APIName(k.ApiKey), version)
+					t.Errorf("%s v%d reveals the secret", protocol.APIName(k.ApiKey), version)
 				}
 			}
 		}

@@ -305,10 +305,10 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	describe.SetVersion(1)
 	describe.Groups, describe.IncludeTopologyDescription = []string{"app"}, true
 	if seen := member.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]; seen.TopologyDescription == nil || len(seen.Members) != 1 {
-		t.Fatalf("for who may see all: %+v", seen)
+		t.Fatalf("for a user that may see everything: %+v", seen)
 	}
 	refused := bob.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
 	if protocol.ErrorCode(refused.ErrorCode) != protocol.ErrTopicAuthorizationFailed || refused.Topology != nil || len(refused.Members) != 0 || refused.TopologyDescription != nil {
-		t.Errorf("for who may not see the topic: %+v", refused)
+		t.Errorf("for a user that may not see the topic: %+v", refused)
 	}
 }

@@ -222,7 +222,7 @@ func TestUnauthenticatedConnectionsPerAddressAreLimited(t *testing.T) {
 	}
 }
 
-func TestSomebodyElseOnOneConnection(t *testing.T) {
+func TestChangeOfPrincipalOnOneConnection(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "barnabas.su.enable=true", "barnabas.audit.log.file="+audit)...)
 	advance := b.Broker().PutSessionsForward()
@@ -267,7 +267,7 @@ func TestSomebodyElseOnOneConnection(t *testing.T) {
 	advance(1100 * time.Millisecond) // between two logins
 	if resp := w.authenticate("alice", "secret"); protocol.ErrorCode(resp.ErrorCode) != protocol.ErrSASLAuthenticationFailed ||
 		strings.Contains(*resp.ErrorMessage, "super") {
-		t.Fatalf("bob became a super user, or was told why not: %+v", resp)
+		t.Fatalf("bob became a super user, or learned why not: %+v", resp)
 	}
 	b.Stop()
 	events := auditEvents(t, audit)
@@ -318,7 +318,7 @@ func TestAnonymousPrincipalOfASASLListener(t *testing.T) {
 	}
 }
 
-func TestAnAddressIsSomebodyUntilSomethingBetterIsKnown(t *testing.T) {
+func TestAddressIdentifiesClientUntilLogin(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
 	more := []string{"barnabas.address.principals=127.0.0.0/8=User:alice", "barnabas.audit.log.file=" + audit}
 	plaintext := brokertest.Start(t, append(more, authorizerOption, "super.users=User:alice")...)
@@ -384,7 +384,7 @@ func TestOnePortForClientsWithAndWithoutTLS(t *testing.T) {
 	}
 }
 
-func TestATLSHandshakeThatStandsStillHoldsUpNobody(t *testing.T) {
+func TestStalledTLSHandshakeBlocksNoOtherClient(t *testing.T) {
 	f := newTLSFiles(t)
 	b := brokertest.Start(t, sslOptions(f, "requested")...)
 	for i := range 20 {

@@ -461,6 +461,6 @@ func TestShareGroupKeepsWhereItBegan(t *testing.T) {
 	r.fetch(-1)
 	r.produce(1)
 	if len(r.fetch(0)) != 1 {
-		t.Error("the record that came while nobody read is not delivered")
+		t.Error("the record that arrived while no member was fetching is not delivered")
 	}
 }

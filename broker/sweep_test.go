@@ -154,7 +154,7 @@ func TestAPrincipalWithoutACLsIsRefusedByEveryAPIInEveryVersion(t *testing.T) {
 				}
 				there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 				if !bytes.Equal(there, missing.AppendTo(nil)) {
-					t.Errorf("the answer tells what is there: %+v, and for what is not %+v", hidden, missing)
+					t.Errorf("the answer reveals that the resource exists: %+v; for a missing one: %+v", hidden, missing)
 				}
 			})
 		}

@@ -75,7 +75,7 @@ func TestAFetchOverItsQuotaCarriesNothing(t *testing.T) {
 		t.Errorf("over its quota, asking for a session: %+v", resp)
 	}
 	if n := b.Broker().FetchSessions(); n != 0 {
-		t.Errorf("%d sessions are kept that nobody was told of", n)
+		t.Errorf("%d sessions are kept whose ids no client received", n)
 	}
 }
 
@@ -225,7 +225,7 @@ func TestTheLargestFetchQuotaLimitsNothing(t *testing.T) {
 }
 
 // A request for far too many partitions is refused and must not use up the quota for years.
-func TestWhatIsRefusedCostsNothingOfTheMutationQuota(t *testing.T) {
+func TestRefusedRequestUsesNoMutationQuota(t *testing.T) {
 	b := brokertest.Start(t)
 	createTopic(t, b, "t")
 	setQuota(t, b, "controller_mutation_rate", 1)

@@ -200,7 +200,7 @@ func TestTransactionsAreAnsweredAsByApache(t *testing.T) {
 		expectation{"produce", code(a.produce(12, "orders")), "0"},
 		expectation{"offsets", code(a.commitOffset(5, 3)), "0"},
 		expectation{"describe", a.describe(), "0 Ongoing e0 [__consumer_offsets[29] orders[0]]"},
-		expectation{"offset meanwhile", a.stableOffset(), "88 -1"},
+		expectation{"offset during the transaction", a.stableOffset(), "88 -1"},
 		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "0"},
 		expectation{"commit", a.end(5, true), "0 e1"},
 		expectation{"commit again", a.end(5, true), "0 e1"},

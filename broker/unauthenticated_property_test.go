@@ -29,19 +29,19 @@ var (
 // hidden is part of every name that exists on the broker. No request has it, so no answer may have it.
 const hidden = "hidden"
 
-// said is the sequence of bytes that an unauthenticated client sends: whole requests of every API and version, handshakes,
+// byteStream is the sequence of bytes that an unauthenticated client sends: whole requests of every API and version, handshakes,
 // wrong tokens and random bytes, in any order. It never has the right password.
-type said struct {
+type byteStream struct {
 	r     *rand.Rand
 	bytes []byte
 	whole map[int32]kmsg.Request // by correlation id
 	ids   int32
-	// spoiled is set if bytes were changed. Then whole may not match what was sent.
-	spoiled bool
+	// corrupted is set if bytes were changed. Then whole may not match what was sent.
+	corrupted bool
 }
 
-func say(r *rand.Rand) *said {
-	s := &said{r: r, whole: map[int32]kmsg.Request{}, ids: r.Int32N(1 << 20)}
+func generateStream(r *rand.Rand) *byteStream {
+	s := &byteStream{r: r, whole: map[int32]kmsg.Request{}, ids: r.Int32N(1 << 20)}
 	if r.IntN(2) == 0 { // as honest clients begin
 		s.request(kmsg.NewPtrApiVersionsRequest(), int16(r.IntN(5)))
 	}
@@ -72,7 +72,7 @@ func say(r *rand.Rand) *said {
 			s.sized(s.random(300))
 		case 7:
 			s.bytes = append(s.bytes, s.random(40)...)
-			s.spoiled = true
+			s.corrupted = true
 		case 8:
 			s.sized(append([]byte{0, byte(r.IntN(93)), 0, byte(r.IntN(19))}, s.random(100)...))
 		}
@@ -81,7 +81,7 @@ func say(r *rand.Rand) *said {
 		s.bytes = s.bytes[:r.IntN(len(s.bytes))]
 	}
 	if r.IntN(3) == 0 && len(s.bytes) > 0 {
-		s.spoiled = true
+		s.corrupted = true
 		for range 1 + r.IntN(3) {
 			s.bytes[r.IntN(len(s.bytes))] ^= 1 << r.IntN(8)
 		}
@@ -89,7 +89,7 @@ func say(r *rand.Rand) *said {
 	return s
 }
 
-func (s *said) random(n int) []byte {
+func (s *byteStream) random(n int) []byte {
 	b := make([]byte, s.r.IntN(n))
 	for i := range b {
 		b[i] = byte(s.r.Uint32())
@@ -97,11 +97,11 @@ func (s *said) random(n int) []byte {
 	return b
 }
 
-func (s *said) sized(b []byte) {
+func (s *byteStream) sized(b []byte) {
 	s.bytes = append(binary.BigEndian.AppendUint32(s.bytes, uint32(len(b))), b...)
 }
 
-func (s *said) request(req kmsg.Request, version int16) {
+func (s *byteStream) request(req kmsg.Request, version int16) {
 	s.ids++
 	s.whole[s.ids] = req
 	req.SetVersion(min(version, req.MaxVersion()))
@@ -109,13 +109,13 @@ func (s *said) request(req kmsg.Request, version int16) {
 	s.sized(req.AppendTo(protocol.AppendRequestHeader(nil, &h)))
 }
 
-func (s *said) handshake(mechanism string, version int16) {
+func (s *byteStream) handshake(mechanism string, version int16) {
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Mechanism = mechanism
 	s.request(req, version)
 }
 
-func (s *said) token() []byte {
+func (s *byteStream) token() []byte {
 	switch s.r.IntN(6) {
 	case 0:
 		return []byte("\x00alice\x00wrong")
@@ -132,7 +132,7 @@ func (s *said) token() []byte {
 }
 
 // fill sets the fields of a request to random values.
-func (s *said) fill(v reflect.Value, depth int) {
+func (s *byteStream) fill(v reflect.Value, depth int) {
 	if f := v.Addr().MethodByName("Default"); f.IsValid() {
 		f.Call(nil)
 	}
@@ -143,7 +143,7 @@ func (s *said) fill(v reflect.Value, depth int) {
 	}
 }
 
-func (s *said) value(v reflect.Value, depth int) {
+func (s *byteStream) value(v reflect.Value, depth int) {
 	words := []string{"", "t", "alice", "User:ANONYMOUS", "127.0.0.1", "*", "PLAIN", "retention.ms"}
 	switch v.Kind() {
 	case reflect.String:
@@ -179,7 +179,7 @@ func (s *said) value(v reflect.Value, depth int) {
 }
 
 // sendTo sends the bytes in several writes.
-func (s *said) sendTo(conn net.Conn) {
+func (s *byteStream) sendTo(conn net.Conn) {
 	rest := s.bytes
 	for len(rest) > 0 {
 		n := len(rest)
@@ -197,9 +197,9 @@ func (s *said) sendTo(conn net.Conn) {
 }
 
 // check returns an error if the answers break a rule.
-func (s *said) check(answers []byte) error {
+func (s *byteStream) check(answers []byte) error {
 	if bytes.Contains(answers, []byte(hidden)) {
-		return errors.New("an unauthenticated client was told a name")
+		return errors.New("an unauthenticated client received a name")
 	}
 	handshakes, raw := false, false
 	for len(answers) > 0 {
@@ -212,8 +212,8 @@ func (s *said) check(answers []byte) error {
 		}
 		answer := answers[4 : 4+size]
 		answers = answers[4+size:]
-		if s.spoiled || raw {
-			continue // whose answer it is cannot be told; the broker's counts tell what it was not
+		if s.corrupted || raw {
+			continue // the answer cannot be matched to a request; the broker's counters show that none was served
 		}
 		if size < 4 {
 			raw = true // a bare token
@@ -265,13 +265,13 @@ func namesNoPartition(req kmsg.Request, answer []byte) bool {
 	return true
 }
 
-// spoiler is a connection that changes one byte of the data that is written to it.
-type spoiler struct {
+// corruptingConn is a connection that changes one byte of the data that is written to it.
+type corruptingConn struct {
 	net.Conn
 	at int
 }
 
-func (s *spoiler) Write(b []byte) (int, error) {
+func (s *corruptingConn) Write(b []byte) (int, error) {
 	if s.at >= 0 && s.at < len(b) {
 		b = bytes.Clone(b)
 		b[s.at] ^= 0x41
@@ -307,7 +307,7 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 			version := b.Broker().Store().Image().Version()
 			for seed := *firstSeed; seed < *firstSeed+*clientsPerListener; seed++ {
 				r := rand.New(rand.NewPCG(seed, 0))
-				s := say(r)
+				s := generateStream(r)
 				conn, err := net.Dial("tcp", b.Address())
 				if err != nil {
 					t.Fatal(err)
@@ -317,7 +317,7 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 				broken := false // what comes back is the rest of a handshake
 				if len(tt.tls) > 0 {
 					if config := tt.tls[r.IntN(len(tt.tls))]; config != nil {
-						under := &spoiler{conn, -1}
+						under := &corruptingConn{conn, -1}
 						if r.IntN(3) == 0 {
 							under.at = r.IntN(1500)
 						}
@@ -337,7 +337,7 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 					t.Fatalf("-unauthenticated.seed %d: the connection stays open; sent % x", seed, s.bytes)
 				}
 				if broken {
-					s.spoiled, answers = true, nil
+					s.corrupted, answers = true, nil
 				}
 				if over == conn && len(tt.tls) > 0 && name != "SASL_SSL or without" {
 					if len(answers) > 0 && answers[0] != 21 { // alerts alone

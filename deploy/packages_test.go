@@ -21,7 +21,7 @@ import (
 )
 
 // The Debian package unpacks into a root of its own; its unit is valid, and the broker reads the
-// packaged configuration and tells systemd when it serves.
+// packaged configuration and notifies systemd when it serves.
 func TestPackagedServiceReportsToSystemd(t *testing.T) {
 	dir := t.TempDir()
 	deb := packageOf(t, "deb", oldVersion)
@@ -64,7 +64,7 @@ func TestPackagedServiceReportsToSystemd(t *testing.T) {
 		b := make([]byte, 100)
 		n, err := notify.Read(b)
 		if err != nil || string(b[:n]) != want {
-			t.Fatalf("systemd was told %q, want %q, %v", b[:n], want, err)
+			t.Fatalf("systemd received %q, want %q, %v", b[:n], want, err)
 		}
 		if want == "READY=1" {
 			broker.Process.Signal(syscall.SIGTERM)

@@ -106,7 +106,7 @@ func (c watchedConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*km
 	return c.LeaderConnection.Fetch(ctx, r)
 }
 
-// A fetch tells the leader what the follower has, and the leader acknowledges that. So with barnabas.durable=on it must be on the disk before.
+// A fetch reports to the leader what the follower has, and the leader acknowledges that. So with barnabas.durable=on it must be on the disk before.
 // With auto, the same holds for a follower outside the ISR, because the fetch may let it join and replace the other replicas.
 func TestDurableFollowerNamesOnlySyncedOffsets(t *testing.T) {
 	t.Run("on", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableOn) })

@@ -203,7 +203,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 	}
 }
 
-// Old message formats have no leader epochs, by which a follower could tell that its log parts from that of a new leader. It keeps what it has,
+// Old message formats have no leader epochs, by which a follower could detect that its log diverges from that of a new leader. It keeps what it has,
 // also above its high watermark, which comes late, and compares that with what the leader answers. Only what differs is removed.
 func TestFollowerWithoutEpochsKeepsWhatItsLeaderHas(t *testing.T) {
 	for _, tt := range []struct {
@@ -281,7 +281,7 @@ func compareWithLeader(t *testing.T, highWatermark, segmentSize int64) {
 	}
 	apply(command(3, 2, 1, 1, 2, 3))
 	exchange(3, 1, slices.Concat(message(1, "a"), message(2, "a")), 6)
-	if want := min(highWatermark, 3); l.HighWatermark() != want { // the leader does not tell it again
+	if want := min(highWatermark, 3); l.HighWatermark() != want { // the leader does not send it again
 		t.Errorf("the follower has compared up to 3, and its high watermark is %d, not %d", l.HighWatermark(), want)
 	}
 	exchange(3, 3, nil, 6) // there was no room for the partition
@@ -350,8 +350,8 @@ func TestFollowerWithoutEpochsPassesOverWhatItsLeaderHasDeleted(t *testing.T) {
 	}
 }
 
-// Retention deletes on each broker by itself. A leader that does not hear of it sends consumers to a follower that has not what they ask for.
-func TestFollowerTellsWhatItHasDeleted(t *testing.T) {
+// Retention deletes on each broker by itself. Without a report, the leader would send consumers to a follower that lacks their records.
+func TestFollowerReportsItsLogStartOffset(t *testing.T) {
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 2, NoBackground: true})
 	if err != nil {
 		t.Fatal(err)

@@ -198,7 +198,7 @@ func batches(t testing.TB, l *log.Log) []protocol.RecordBatch {
 	return all
 }
 
-func TestWriterThatWaitsIsToldThatTheLeadershipEnded(t *testing.T) {
+func TestWaitingWriterFailsWhenLeadershipEnds(t *testing.T) {
 	m := testManager(t, 1)
 	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2))
 	info := appendTo(t, p, "v")

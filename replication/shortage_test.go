@@ -162,7 +162,7 @@ func TestLogIsMadeWhenThereIsRoom(t *testing.T) {
 		other := command(1, 1, 0, 0, 1, 2)
 		other.Partition = 1
 		if errs := m.Apply([]Command{other}, testSettings); len(errs) != 1 || errs[0] == nil {
-			t.Errorf("another replica could serve the partition, and the controller is told %v", errs)
+			t.Errorf("another replica could serve the partition, but the errors for the controller are %v", errs)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 var transactionRuns = flag.Int("transactions.runs", 1, "histories of TestReplicasAgreeOnTransactions")
 
 // As TestReplicasLoseNothing, with transactions, batches of several records and DeleteRecords. In the end all replicas have the same log, and
-// tell readers of the same aborted transactions: those whose marker in the log says so.
+// give readers the same aborted transactions: those whose marker in the log says so.
 func TestReplicasAgreeOnTransactions(t *testing.T) {
 	seed := testSeed(t)
 	for run := range uint64(*transactionRuns) {
@@ -182,7 +182,7 @@ func (c *testCluster) checkTransactions() {
 			_, is := aborted[h.ProducerID]
 			if told := slices.ContainsFunc(read.AbortedTransactions, func(a log.AbortedTransaction) bool { return a.ProducerID == h.ProducerID }); told != is {
 				if wrong++; wrong == 1 {
-					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, and readers are told %v: %v", id, h.ProducerID, h.BaseOffset, is, told, read.AbortedTransactions)
+					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v", id, h.ProducerID, h.BaseOffset, is, told, read.AbortedTransactions)
 				}
 			}
 		}

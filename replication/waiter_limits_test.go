@@ -37,7 +37,7 @@ func TestCommitMarkerWakesReaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	if woken != 1 {
-		t.Errorf("%d bytes can be read now, and who waits for 1000 was woken %d times", l.BytesFrom(0, log.UpToLastStable), woken)
+		t.Errorf("%d bytes can be read now, but a reader that waits for 1000 was woken %d times", l.BytesFrom(0, log.UpToLastStable), woken)
 	}
 }
 
@@ -54,7 +54,7 @@ func commitMarker(producerID, timestamp int64) []byte {
 	return marker
 }
 
-// An append wakes followers; consumers wait until it is committed, which followers are told.
+// An append wakes followers. Consumers wait until it is committed, and followers are notified of the commit.
 func TestWaitersWakeByTheirOwnLimit(t *testing.T) {
 	p := mustApply(t, testManager(t, 1), command(1, 1, 0, 0, 1, 2))
 	var followers, consumers int

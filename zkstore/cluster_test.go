@@ -264,7 +264,7 @@ func TestLeaderThatWasReplacedHearsOfItFromTheNextController(t *testing.T) {
 	if p := first.Image().Topic("orders").Partitions[0]; p.Leader != 3 || p.IsReassigning() {
 		t.Fatalf("the partition is %+v", p)
 	}
-	<-c.held // the first controller waits for the answer, and tells nothing more
+	<-c.held // the first controller waits for the answer, and sends nothing more
 	c.setFrozen(2, false)
 	first.Close()
 	select {
@@ -624,8 +624,8 @@ func TestControllerGivesTopicIDs(t *testing.T) {
 	}
 }
 
-// An operator who deletes the znode has a controller elected, which may be the same broker again.
-func TestControllerElectedAgainTellsOthers(t *testing.T) {
+// If an operator deletes the znode, a controller is elected, which may be the same broker again.
+func TestReelectedControllerUpdatesOtherBrokers(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
 	waitFor(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
@@ -777,7 +777,7 @@ func TestPartitionsLeaveAFailedDisk(t *testing.T) {
 		waitFor(t, c.stores[1], "another leader", func(m *metadata.Image) bool {
 			return m.Topic("orders").Partitions[0].Leader == 3-broker && m.Topic("alone").Partitions[0].Leader == metadata.NoLeader
 		})
-		// The controller hears again that the broker cannot serve them before it tells of what comes next.
+		// The broker reports again that it cannot serve them, before the controller sends the next change.
 		c.createTopic("next", 3-broker)
 		waitFor(t, s, "the next topic", func(m *metadata.Image) bool { return m.Topic("next") != nil })
 		if p := c.stores[1].Image().Topic("alone").Partitions[0]; p.LeaderEpoch > 1 {
@@ -810,7 +810,7 @@ func TestControllerAsksAgainWhenAReplicaIsBack(t *testing.T) {
 	}
 }
 
-// The controller tells a broker that it leads a partition of a new topic before it tells it of the topic.
+// The controller makes a broker the leader of a partition of a new topic before it sends the topic.
 func TestLeaderOfATopicNotYetKnownAsksAgainForItsISR(t *testing.T) {
 	c := newCluster(t, 2)
 	results, err := c.stores[2].AlterPartition(t.Context(), metadata.AlterPartition{Broker: 2, Partitions: []metadata.ISRChange{
@@ -848,7 +848,7 @@ func TestFailedReplicaLeavesWhenZooKeeperTakesIt(t *testing.T) {
 
 // A znode in which nothing is left is removed. A broker that had no session then got no notification, and has to notice
 // it by itself.
-func TestWhatIsRevokedWithoutASessionIsGone(t *testing.T) {
+func TestRevocationWithoutSessionTakesEffect(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
 	fill(t, first)

@@ -336,7 +336,7 @@ func TestParseKeySet(t *testing.T) {
 		{"operations that are no list", strings.ReplaceAll(string(jwks(testSigners()["RSA"])), `"use":"sig"`, `"key_ops":"verify"`), -1},
 		{"to verify, too", strings.ReplaceAll(string(jwks(testSigners()["RSA"])), `"use":"sig"`, `"key_ops":["sign","verify"]`), 1},
 		{"to verify, but for encryption", strings.ReplaceAll(string(jwks(testSigners()["RSA"])), `"use":"sig"`, `"use":"enc","key_ops":["verify"]`), -1},
-		{"for a use that is not told", strings.ReplaceAll(string(jwks(testSigners()["RSA"])), `"use":"sig"`, `"use":null,"key_ops":null`), 1},
+		{"for an unstated use", strings.ReplaceAll(string(jwks(testSigners()["RSA"])), `"use":"sig"`, `"use":null,"key_ops":null`), 1},
 		{"an unknown curve", `{"keys":[{"kty":"EC","crv":"secp256k1","x":"AQ","y":"AQ"}]}`, -1},
 		{"a point off the curve", `{"keys":[{"kty":"EC","crv":"P-256","x":"AQ","y":"AQ"}]}`, -1},
 		{"1024 bits", string(jwks(signer{"small", small})), -1},
@@ -447,7 +447,7 @@ func TestKeysOutliveOutages(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		if !s.KeySet().hasKey("rsa-1") || tr.count() == before {
-			t.Fatal("the keys did not outlive the outage, or nobody tried")
+			t.Fatal("the keys did not outlive the outage, or no refresh was tried")
 		}
 		tr.set([]byte("<html>sorry</html>"), nil)
 		time.Sleep(time.Minute)

@@ -91,7 +91,7 @@ func TestInvalidTicketsAreRefused(t *testing.T) {
 			i.auth.CName = i.ticket.CName
 		}},
 		{name: "another realm, and no rule", change: func(i *initiator) { i.ticket.CRealm, i.auth.CRealm = "OTHER", "OTHER" }},
-		{name: "through realms that nobody checked", change: func(i *initiator) {
+		{name: "through unchecked realms", change: func(i *initiator) {
 			i.ticket.CRealm, i.auth.CRealm = "OTHER", "OTHER"
 			i.ticket.Transited.Contents = []byte("MIDDLE")
 		}},
@@ -246,7 +246,7 @@ func TestBadKeytabsKeepTheOldKeys(t *testing.T) {
 		return k.Marshal()
 	}()
 	if err := m.SetKeytab(other); err == nil {
-		t.Fatal("a key table of somebody else was accepted")
+		t.Fatal("a key table of another principal was accepted")
 	}
 	if _, err := newInitiator(t, kt, 18).run(t, m, ""); err != nil {
 		t.Fatal(err)
@@ -311,7 +311,7 @@ func TestFlippedBitsAreRefused(t *testing.T) {
 			bad := append([]byte(nil), token...)
 			bad[at/8] ^= 1 << (at % 8)
 			if _, err := unwrap(bad, key); err == nil {
-				t.Fatalf("sealed %v: bit %d changed and nobody saw", seal, at)
+				t.Fatalf("sealed %v: a change of bit %d was not detected", seal, at)
 			}
 		}
 	}

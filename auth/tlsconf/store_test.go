@@ -134,7 +134,7 @@ func TestKeysInPEM(t *testing.T) {
 		t.Error("two keys were accepted")
 	}
 	if s, err := pemStore(slices.Concat(read(t, "rsa.key.pem"), read(t, "broker.cert.pem")), Passwords{}); err == nil && len(s.Keys) > 0 {
-		t.Error("a key was accepted with somebody else's certificate")
+		t.Error("a key was accepted with the certificate of another key")
 	}
 }
 

@@ -101,7 +101,7 @@ func TestLoginsFromManyAddressesAreBounded(t *testing.T) {
 }
 
 // With FailClosed a flood is no way around the log.
-func TestWhatIsLeftOutDoesNotPassAClosedLog(t *testing.T) {
+func TestSuppressedEventFailsWhenLogFailsClosed(t *testing.T) {
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}, FailClosed: true, Every: time.Hour})
 	defer l.Close()

@@ -201,8 +201,8 @@ func TestAuditRecordIsOneLine(t *testing.T) {
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}})
 	for i, text := range []string{"${name} %s", `a "quoted" \ word`, "two\nlines", "two\r\nlines", "\x1b[31mred", "nul\x00", "\u2028"} {
-		said := Event{Kind: Authentication, Outcome: Failed, Principal: text, Changes: []Change{{Resource: text, What: text, Error: text}}}
-		if err := l.Record(said); err != nil {
+		written := Event{Kind: Authentication, Outcome: Failed, Principal: text, Changes: []Change{{Resource: text, What: text, Error: text}}}
+		if err := l.Record(written); err != nil {
 			t.Fatal(err)
 		}
 		line := strings.TrimSuffix(string(m.lines[i]), "\n")
@@ -210,8 +210,8 @@ func TestAuditRecordIsOneLine(t *testing.T) {
 			t.Errorf("%q", line)
 		}
 		var read Event
-		if err := json.Unmarshal([]byte(line), &read); err != nil || read.Principal != text || !slices.Equal(read.Changes, said.Changes) {
-			t.Errorf("%+v was read as %+v, %v", said, read, err)
+		if err := json.Unmarshal([]byte(line), &read); err != nil || read.Principal != text || !slices.Equal(read.Changes, written.Changes) {
+			t.Errorf("%+v was read as %+v, %v", written, read, err)
 		}
 	}
 }
@@ -219,23 +219,23 @@ func TestAuditRecordIsOneLine(t *testing.T) {
 func TestAnEventOfManyChangesIsSeveralLines(t *testing.T) {
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}})
-	said := Event{Kind: Administration, Outcome: Succeeded, API: "CreateAcls", Principal: "User:alice"}
+	written := Event{Kind: Administration, Outcome: Succeeded, API: "CreateAcls", Principal: "User:alice"}
 	for i := range 3000 {
-		said.Changes = append(said.Changes, Change{Resource: fmt.Sprintf("%d%s", i, strings.Repeat("x", 300))})
+		written.Changes = append(written.Changes, Change{Resource: fmt.Sprintf("%d%s", i, strings.Repeat("x", 300))})
 	}
-	if err := l.Record(said); err != nil {
+	if err := l.Record(written); err != nil {
 		t.Fatal(err)
 	}
 	var changes []Change
 	for _, line := range m.lines {
 		var e Event
-		if err := json.Unmarshal(line, &e); err != nil || len(line) > lineMaxBytes || e.Principal != said.Principal || e.API != said.API || e.Time.IsZero() {
+		if err := json.Unmarshal(line, &e); err != nil || len(line) > lineMaxBytes || e.Principal != written.Principal || e.API != written.API || e.Time.IsZero() {
 			t.Errorf("%v, a line of %d bytes: %.200s", err, len(line), line)
 		}
 		changes = append(changes, e.Changes...)
 	}
-	if !slices.Equal(changes, said.Changes) {
-		t.Errorf("%d changes on record, want %d", len(changes), len(said.Changes))
+	if !slices.Equal(changes, written.Changes) {
+		t.Errorf("%d changes on record, want %d", len(changes), len(written.Changes))
 	}
 	// An event with a single change cannot be split, so it is one line, however long.
 	m.lines = nil

@@ -61,7 +61,7 @@ func (s *consumers) step(event any) {
 	s.save(out.writes, s.step)
 }
 
-// save writes records and tells the core so.
+// save writes records and reports the outcome to the core.
 func (s *consumers) save(writes []*write, step func(any)) {
 	for _, w := range writes {
 		if s.fails {
@@ -83,7 +83,7 @@ func (s *consumers) save(writes []*write, step func(any)) {
 	}
 }
 
-// client is a member that does what it is told.
+// client is a member that follows the coordinator's assignments.
 type client struct {
 	id         string
 	instanceID *string
@@ -232,7 +232,7 @@ func TestConsumerGroupRefusals(t *testing.T) {
 	s.reload()
 }
 
-func TestMemberInAWrongEpochIsToldToRejoin(t *testing.T) {
+func TestMemberInWrongEpochMustRejoin(t *testing.T) {
 	for epoch, than := range map[int32]string{1: "smaller", 9: "greater"} {
 		want := fmt.Sprintf("The streams group member has a %s member epoch (%d) than the one known by the group coordinator (5). The member must abandon all its partitions and rejoin.", than, epoch)
 		if err := wrongEpoch("streams", epoch, 5); !strings.HasSuffix(err.Error(), want) {
@@ -582,7 +582,7 @@ func TestEachRevocationHasItsTimeout(t *testing.T) {
 	pass(40_000)
 	s.beat(members[2])
 	a.tellsOwned = true
-	s.beat(a) // has given up the first, and is told to give up more
+	s.beat(a) // has given up the first, and must give up more
 	pass(40_000)
 }
 
@@ -592,7 +592,7 @@ func TestStaticMemberThatLeftGivesUpPartitions(t *testing.T) {
 	a, b := &client{id: "a", names: []string{"clicks"}, instanceID: ptr("i")}, &client{id: "b", names: []string{"clicks"}}
 	s.finishChange(a)
 	s.beat(b)
-	s.beat(a) // is told to give up two
+	s.beat(a) // must give up two
 	left := *a
 	left.epoch = epochStaticLeave
 	s.beat(&left)
@@ -632,7 +632,7 @@ func TestHeartbeatWhoseWriteTimesOutIsRetriable(t *testing.T) {
 	}
 }
 
-// librdkafka waits for the answer to a heartbeat as long as the interval that it was told last, at most.
+// librdkafka waits for the answer to a heartbeat for at most the interval that it last received.
 func TestHeartbeatIntervalLeavesTimeForTheAnswer(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	s.beat(&client{id: "m", names: []string{"a"}})

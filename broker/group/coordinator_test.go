@@ -220,7 +220,7 @@ func TestGroupLivesFromJoinToRestart(t *testing.T) {
 		wantCode(t, "commit -1", commitCode(t, commit(t, c, 5, "g", "", -1, "orders", 7, 8)), protocol.ErrUnknownMemberID)
 		wantCode(t, "commit -1 known", commitCode(t, commit(t, c, 2, "g", a.MemberID, -1, "orders", 7, 8)), protocol.ErrIllegalGeneration)
 
-		// A second member: the first is told by heartbeat, and rejoins.
+		// A second member joins. The first learns of the rebalance by heartbeat, and rejoins.
 		second := joinKnown(t, c, 5, "g")
 		if !second.pending() {
 			t.Fatal("did not wait")

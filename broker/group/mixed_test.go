@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// classicClient is a consumer of the classic protocol that does what it is told. It assigns if it leads.
+// classicClient is a consumer of the classic protocol that follows the coordinator's answers. It computes the assignment if it is the leader.
 type classicClient struct {
 	id          string
 	instanceID  *string

@@ -20,7 +20,7 @@ var (
 )
 
 // slowClient is a KIP-848 client that takes its time. It has a partition from the answer that names it until it has
-// given it up some time after the answer that does not, and says what it has only if that is not what it said last.
+// given it up some time after the answer that does not, and reports its partitions only if they differ from its last report.
 type slowClient struct {
 	id       string
 	instance *string
@@ -30,8 +30,8 @@ type slowClient struct {
 
 	has      partitionSet // it reads from these
 	target   partitionSet // it will have these, once it has given up the others
-	said     partitionSet // the last it told the coordinator
-	full     bool         // to tell everything, because an answer was lost
+	reported partitionSet // its last report to the coordinator
+	full     bool         // the next heartbeat reports everything, because an answer was lost
 	changed  bool         // its subscription, since it was last sent
 	inFlight *kmsg.ConsumerGroupHeartbeatResponse
 	lost     *kmsg.ConsumerGroupHeartbeatRequest // had no answer, and may be sent again as it is
@@ -77,12 +77,12 @@ func (o *owners) request(m *slowClient) *kmsg.ConsumerGroupHeartbeatRequest {
 			req.SubscribedTopicNames = []string{}
 		}
 	}
-	if m.epoch >= 0 && (m.epoch == epochJoin || m.full || !maps.Equal(m.has, m.said)) {
+	if m.epoch >= 0 && (m.epoch == epochJoin || m.full || !maps.Equal(m.has, m.reported)) {
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		for p := range m.has {
 			req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: p.topic, Partitions: []int32{p.partition}})
 		}
-		m.said = maps.Clone(m.has)
+		m.reported = maps.Clone(m.has)
 	}
 	m.changed, m.full = false, false
 	return req
@@ -115,7 +115,7 @@ func (o *owners) receive(m *slowClient) {
 			o.drop(m)
 			return
 		}
-		m.epoch, m.has, m.target, m.said = epochJoin, partitionSet{}, partitionSet{}, nil
+		m.epoch, m.has, m.target, m.reported = epochJoin, partitionSet{}, partitionSet{}, nil
 		return
 	}
 	m.epoch = resp.MemberEpoch

@@ -319,7 +319,7 @@ func TestShareGroupDeletionIsRepeated(t *testing.T) {
 }
 
 // A topic may be deleted while the group waits for the states of its partitions.
-func TestShareGroupForgetsTopicsDeletedMeanwhile(t *testing.T) {
+func TestShareGroupForgetsTopicsDeletedWhileItWaits(t *testing.T) {
 	begin := map[string]func(s *sharers, id protocol.UUID){
 		"heartbeat": func(s *sharers, _ protocol.UUID) { s.send(&client{id: "a", names: []string{"jobs"}}) },
 		"offsets": func(s *sharers, id protocol.UUID) {

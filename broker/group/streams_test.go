@@ -27,7 +27,7 @@ func wordCount() *kmsg.StreamsGroupHeartbeatRequestTopology {
 	}}
 }
 
-// instance is a thread of a Streams application that does what it is told.
+// instance is a thread of a Streams application that follows the coordinator's assignments.
 type instance struct {
 	id, process string
 	instanceID  *string // of a static member
@@ -38,7 +38,7 @@ type instance struct {
 	status      []int8
 
 	endpointEpoch int32
-	endpoints     []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint // as it was last told
+	endpoints     []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint // as it was last received
 }
 
 func newInstance(id, process string) *instance {
@@ -146,7 +146,7 @@ func newStreamsApp(t *testing.T, standbys int, counts map[string]int32) *consume
 	return s
 }
 
-func TestStreamsHeartbeatTellsSettings(t *testing.T) {
+func TestStreamsHeartbeatReturnsSettings(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	s.core.cfg.Settings = func(string) GroupSettings {
 		return GroupSettings{StreamsSessionTimeout: time.Minute, StreamsHeartbeatInterval: time.Second, StreamsTaskOffsetInterval: 20 * time.Second, StreamsRecoveryLag: 7}
@@ -209,14 +209,14 @@ func TestStreamsMembersKnowWhereTasksAre(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	a, b := newInstance("a", "one"), newInstance("b", "two")
 	if resp := s.beatStreams(a); resp.EndpointInformationEpoch != 0 {
-		t.Errorf("nobody has tasks, and the information has the epoch %d", resp.EndpointInformationEpoch)
+		t.Errorf("no member has tasks, but the endpoint information has the epoch %d", resp.EndpointInformationEpoch)
 	}
 	s.settleStreams(a)
 	s.settleStreams(a, b)
 	want := s.core.groups["g"].streams.endpoints(s.topics)
 	for _, m := range []*instance{a, b} {
 		if !reflect.DeepEqual(m.endpoints, want) {
-			t.Errorf("%s was told %+v, want %+v", m.id, m.endpoints, want)
+			t.Errorf("%s received %+v, want %+v", m.id, m.endpoints, want)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func TestTasksOfStaticStreamsMemberThatLeaves(t *testing.T) {
 	a.instanceID = &id
 	s.settleStreams(a)
 	s.beatStreams(b)
-	s.beatStreams(a) // is told to give up two
+	s.beatStreams(a) // must give up two
 	a.epoch = epochStaticLeave
 	if resp := s.beatStreams(a); resp.ErrorCode != 0 {
 		t.Fatal(resp.ErrorCode)
@@ -619,8 +619,8 @@ func TestStreamsMemberJoinsWhileItsGroupIsDeleted(t *testing.T) {
 	}
 }
 
-// A member that has missed the answer by which it got tasks does not keep them from others. It says nothing of what it
-// never had: like the Java client it tells its tasks only when they change, or after a failure.
+// A member that missed the response with its new tasks does not keep them from others. It never reports these tasks:
+// like the Java client, it reports its tasks only when they change, or after a failure.
 func TestUnheardTasksGoToOthers(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	m, other, heir := newInstance("m", "one"), newInstance("other", "two"), newInstance("heir", "three")
@@ -643,8 +643,8 @@ func TestUnheardTasksGoToOthers(t *testing.T) {
 	}
 }
 
-// A member that has missed what it is to have is told again, also if its epoch is still the same.
-func TestMissedTasksAreToldAgain(t *testing.T) {
+// A member that missed its assignment gets it again, even if its epoch is still the same.
+func TestMissedTasksAreSentAgain(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	m, next := newInstance("m", "one"), newInstance("next", "two")
 	s.settleStreams(m)
@@ -681,7 +681,7 @@ func TestEachRevocationOfTasksHasItsTimeout(t *testing.T) {
 	members = append(members, c)
 	s.beatStreams(c)
 	a.tells = true
-	s.beatStreams(a) // has given up the first tasks, and is told to give up more
+	s.beatStreams(a) // has given up the first tasks, and must give up more
 	if s.core.groups["g"].streams.members["a"].state != memberMustRevoke {
 		t.Fatal("there is nothing more to give up")
 	}

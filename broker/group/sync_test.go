@@ -6,7 +6,7 @@ import (
 )
 
 // The leader of a group loses its connection while its assignment is written, computes another one and sends that too.
-// What members are told is what the next coordinator knows.
+// The members must get the assignment that the next coordinator loads.
 func TestLeaderSendsTwoAssignments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		storage := newMemoryStorage(1)
@@ -21,7 +21,7 @@ func TestLeaderSendsTwoAssignments(t *testing.T) {
 		c.Close()
 		c = testCoordinator(t, storage, Config{})
 		if known := string(syncGroup(t, c, "g", leader, 1, nil).get().MemberAssignment); known != told {
-			t.Errorf("the next coordinator has the assignment %q, the member was told %q", known, told)
+			t.Errorf("the next coordinator has the assignment %q, the member received %q", known, told)
 		}
 	})
 }

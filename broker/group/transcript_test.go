@@ -174,7 +174,7 @@ func (s *script) run(t *testing.T, line string) string {
 		p := s.waiting[fields[1]]
 		delete(s.waiting, fields[1])
 		if p == nil {
-			t.Fatalf("%s: nobody waits", line)
+			t.Fatalf("%s: no request is waiting", line)
 		}
 		s.world.finishChange(p.answer, true)
 		return s.show(p)

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// accepted is a Handler that tells of new connections.
+// accepted is a Handler that reports new connections.
 type accepted struct {
 	noRequests
 	conns chan *Conn

@@ -53,7 +53,7 @@ func TestThePaceOfARequest(t *testing.T) {
 		p.wait(1000)
 		p.countReceived(1010, 100, enough)
 		if p.tooSlow(5000) {
-			t.Error("closed while nobody waits")
+			t.Error("the connection was closed although no request waits")
 		}
 		p.wait(5000)
 		if p.tooSlow(5040) {

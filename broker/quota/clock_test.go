@@ -17,7 +17,7 @@ func setBack(t time.Time) time.Time {
 	return moved
 }
 
-func TestAClockThatIsSetBackSilencesNobody(t *testing.T) {
+func TestClockSetBackThrottlesNoClient(t *testing.T) {
 	if now := time.Now(); now.Unix()-setBack(now).Unix() != 3600 || setBack(now).Sub(now) != 0 {
 		t.Skip("times have another form in this version of Go")
 	}

@@ -60,7 +60,7 @@ func TestTheMostSpecificQuotaCounts(t *testing.T) {
 		delete(bounds, order[i].entry)
 	}
 	if _, _, ok := limitsOf("producer_byte_rate", bounds).Find(Produce, "u", "c"); ok {
-		t.Error("somebody else's quota was found")
+		t.Error("the quota of another client was found")
 	}
 	if _, _, ok := limitsOf("producer_byte_rate", map[metadata.QuotaEntity]float64{entity("-", "*"): 1}).Find(Produce, "u", ""); ok {
 		t.Error("a client without an id has a client's quota")
@@ -91,7 +91,7 @@ func TestABurstIsDividedByTenSecondsAtLeast(t *testing.T) {
 	}
 }
 
-// Over a long run, a client that waits as it is told reaches just its bound. The numbers come from Kafka's own
+// Over a long run, a client that waits for its throttle time reaches exactly its bound. The numbers come from Kafka's own
 // arithmetic.
 func TestAClientThatObeysGetsItsBound(t *testing.T) {
 	for _, bound := range []float64{100, 12_345, 1 << 30} {

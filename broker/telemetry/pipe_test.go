@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func TestStalledPipeReaderBlocksNobody(t *testing.T) {
+func TestStalledPipeReaderBlocksNoWriter(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Skip(err)
@@ -61,7 +61,7 @@ func TestStalledPipeReaderBlocksNobody(t *testing.T) {
 	r.close() // does not wait for a reader that stalls again
 }
 
-// tearing writes half of what it is given, and cannot be cut back for a while.
+// tearing writes half of its input, and cannot be truncated for a while.
 type tearing struct {
 	bytes.Buffer
 	failing, stuck bool

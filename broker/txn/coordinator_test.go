@@ -186,7 +186,7 @@ func TestAnotherCoordinatorGoesOn(t *testing.T) {
 		first.Resign(n, 5)
 	}
 	if got := endTxn(first, "tx", p.Producer, true); got.code != protocol.ErrNotCoordinator {
-		t.Errorf("who has resigned answers %v", got.code)
+		t.Errorf("the coordinator that resigned answers %v", got.code)
 	}
 	second := startCoordinator(t, s)
 	d, code := second.Describe("tx")
@@ -215,7 +215,7 @@ func startStuck(t *testing.T, s *stuckStorage) *Coordinator {
 }
 
 // Every waiting request is answered when the leadership ends during an append.
-func TestResigningAnswersAllWhoWait(t *testing.T) {
+func TestResigningAnswersAllWaitingRequests(t *testing.T) {
 	s := &stuckStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}}
 	c := startStuck(t, s)
 	p := initProducer(c, "tx")
@@ -235,7 +235,7 @@ func TestResigningAnswersAllWhoWait(t *testing.T) {
 	}
 }
 
-// A decision stands while its outcome cannot be written, which is tried ten times a second and told of every ten.
+// A decision stands while its outcome cannot be written, which is tried ten times a second and logged every ten seconds.
 func TestLogIsNotFloodedWhileReplicasAreAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stuckStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}, failing: 1}, err: protocol.ErrNotEnoughReplicas}
@@ -278,7 +278,7 @@ func (s *stuckStorage) Append(a coordinator.Append, done func(int64, error)) {
 }
 
 // Partitions whose other replicas are away for long do not keep the rest from being loaded.
-func TestUnreplicatedPartitionsKeepNobodyWaiting(t *testing.T) {
+func TestUnreplicatedPartitionsDoNotDelayOtherLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &lonelyStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}}
 		c := New(Options{Storage: s, Markers: s, ProducerID: func(context.Context) (int64, error) { return 1, nil }})

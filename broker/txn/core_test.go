@@ -175,10 +175,10 @@ func TestProducerOfTransactionVersion2(t *testing.T) {
 	w.expect("offsets", w.add("tx", 1, 0, 2, "__consumer_offsets-29"), "0")
 	w.holdMarkers = true
 	w.expect("commit", w.end("tx", 1, 0, true, 2), "0 pid 1 e1")
-	w.expect("commit again, meanwhile", w.end("tx", 1, 0, true, 2), "51 pid -1 e-1")
-	w.expect("abort meanwhile", w.end("tx", 1, 0, false, 2), "51 pid -1 e-1")
-	w.expect("next transaction meanwhile", w.add("tx", 1, 1, 2, "orders-0"), "51")
-	w.expect("init meanwhile", w.init("tx", -1, -1), "51 pid -1 e-1")
+	w.expect("commit again, while it is pending", w.end("tx", 1, 0, true, 2), "51 pid -1 e-1")
+	w.expect("abort while it is pending", w.end("tx", 1, 0, false, 2), "51 pid -1 e-1")
+	w.expect("next transaction while it is pending", w.add("tx", 1, 1, 2, "orders-0"), "51")
+	w.expect("init while it is pending", w.init("tx", -1, -1), "51 pid -1 e-1")
 	w.release()
 	w.expect("commit again", w.end("tx", 1, 0, true, 2), "0 pid 1 e1")
 	w.expect("abort after it", w.end("tx", 1, 0, false, 2), "48 pid -1 e-1")
@@ -268,8 +268,8 @@ func TestOldClientKeepsItsEpoch(t *testing.T) {
 	w.expect("verify", w.verify("tx", 1, 0, "a-1", "b-1"), "0 missing 1")
 	w.holdMarkers = true
 	w.expect("commit", w.end("tx", 1, 0, true, 0), "0 pid 1 e0")
-	w.expect("commit again, meanwhile", w.end("tx", 1, 0, true, 0), "51 pid -1 e-1")
-	w.expect("abort meanwhile", w.end("tx", 1, 0, false, 0), "48 pid -1 e-1")
+	w.expect("commit again, while it is pending", w.end("tx", 1, 0, true, 0), "51 pid -1 e-1")
+	w.expect("abort while it is pending", w.end("tx", 1, 0, false, 0), "48 pid -1 e-1")
 	w.release()
 	w.expect("commit again", w.end("tx", 1, 0, true, 0), "0 pid 1 e0")
 	w.expect("abort", w.end("tx", 1, 0, false, 0), "48 pid -1 e-1")
@@ -290,8 +290,8 @@ func TestEpochsRunOut(t *testing.T) {
 	w.add("tx", 1, lastEpoch, 2, "a-0")
 	w.holdMarkers = true
 	w.expect("commit", w.end("tx", 1, lastEpoch, true, 2), "0 pid 2 e0")
-	w.expect("with the new id meanwhile", w.add("tx", 2, 0, 2, "a-0"), "51")
-	w.expect("again meanwhile", w.end("tx", 1, lastEpoch, true, 2), "51 pid -1 e-1")
+	w.expect("with the new id while it is pending", w.add("tx", 2, 0, 2, "a-0"), "51")
+	w.expect("again while it is pending", w.end("tx", 1, lastEpoch, true, 2), "51 pid -1 e-1")
 	w.release()
 	w.expect("commit again", w.end("tx", 1, lastEpoch, true, 2), "0 pid 2 e0")
 	w.expect("commit again at the next coordinator", w.successor().end("tx", 1, lastEpoch, true, 2), "0 pid 2 e0")
@@ -419,7 +419,7 @@ func (w *world) successor() *world {
 	return next
 }
 
-// A coordinator that takes over sends the markers of what was decided.
+// A coordinator that takes over sends the markers of decided transactions.
 func TestLoadedDecisionIsCarriedOut(t *testing.T) {
 	w := newWorld(t)
 	w.init("tx", -1, -1)
@@ -432,8 +432,8 @@ func TestLoadedDecisionIsCarriedOut(t *testing.T) {
 	next.expectLog("tx 4 e1 []")
 }
 
-// The answer to an end gives the new epoch while markers are still on their way to other brokers. A producer that aborts at once, under that
-// epoch, is told to come again; it was told that another had taken its place.
+// The EndTxn response gives the new epoch while markers are still on their way to other brokers. A producer that aborts at once, under that
+// epoch, must get an error that it can retry, not PRODUCER_FENCED.
 func TestAbortRightBehindACommitIsNotFenced(t *testing.T) {
 	w := newWorld(t)
 	w.init("a", -1, -1)

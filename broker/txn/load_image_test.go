@@ -30,7 +30,7 @@ func (s publishedStore) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (ca
 	return s.Publisher.Subscribe(fn)
 }
 
-// A coordinator is told that it leads a partition of __transaction_state before the image is published that says so. Until then a partition in one
+// A coordinator learns that it leads a partition of __transaction_state before the image with that change is published. Until then a partition in one
 // of its transactions may seem to be deleted, and it must not begin.
 func TestTransactionsAreLoadedWithTheImageOfTheLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ var simulationSeed = flag.Uint64("txn.seed", 0, "run only this seed of the simul
 // TestSimulation runs producers against the core. Their requests are delayed, duplicated and
 // overtake each other, answers are lost, producers crash and are started again, transactions
 // time out, and the coordinator is lost and loaded again. No transaction may come out torn,
-// and none otherwise than its producer was told.
+// and none with another outcome than its producer received.
 func TestSimulation(t *testing.T) {
 	if *simulationSeed != 0 {
 		simulate(t, *simulationSeed)
@@ -46,7 +46,7 @@ type simulation struct {
 	outage  int      // of the coordinator: its epoch
 
 	partitions map[string]*simulatedPartition
-	outcomes   map[int]string // what the producer of a transaction was told
+	outcomes   map[int]string // the outcome that the producer of a transaction received
 	records    map[int]int    // acknowledged, by transaction
 	nextTxn    int
 	committed  int
@@ -330,7 +330,7 @@ func (s *simulation) check(seed uint64) {
 			got = result
 		}
 		if got != "" && told != "unknown" && got != told {
-			s.Errorf("seed %d: transaction %d was %s and the producer was told %s", seed, txn, got, told)
+			s.Errorf("seed %d: transaction %d was %s and the producer received %s", seed, txn, got, told)
 		}
 		if told == "committed" && records != s.records[txn] {
 			s.Errorf("seed %d: %d of %d records of transaction %d have a marker", seed, records, s.records[txn], txn)

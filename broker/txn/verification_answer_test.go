@@ -46,7 +46,7 @@ func TestAnswersAreFoundByTransactionalID(t *testing.T) {
 	}
 }
 
-// The answers to two producers of one transactional id cannot be told apart.
+// The answers for two producers of one transactional id would be indistinguishable in one request.
 func TestFencedProducerIsAskedAboutAlone(t *testing.T) {
 	ask := func(id string, epoch int16) remoteVerification {
 		return remoteVerification{Write: Write{ID: id, Producer: Producer{ID: 7, Epoch: epoch}, Version: 2}}

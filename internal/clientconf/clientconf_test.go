@@ -54,7 +54,7 @@ func TestPropertiesOfAJavaClientAreTaken(t *testing.T) {
 	}
 }
 
-func TestWhatWouldConnectLessSafelyThanAskedIsRefused(t *testing.T) {
+func TestSettingsThatWeakenSecurityAreRefused(t *testing.T) {
 	for _, tt := range []struct{ properties, want string }{
 		{"security.protocol=TLS", "none of PLAINTEXT"},
 		{"sasl.mechanism=PLAIN\n" + plainLogin, "has no SASL"},
@@ -136,7 +136,7 @@ func TestBearerTokensComeFromFileOrEndpoint(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	if _, err = first(ask + ";"); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("an issuer that nobody vouches for: %v", err)
+		t.Errorf("an issuer with an untrusted certificate: %v", err)
 	}
 	got, err = first(bearerLogin + `unsecuredLoginStringClaim_sub="alice";`)
 	payload, _ := base64.RawURLEncoding.DecodeString(strings.Split(got+"..", ".")[1])

@@ -61,7 +61,7 @@ func TestEnvironmentBeatsFileAndOverrideBeatsBoth(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(c.Notes()) != 0 {
-			t.Errorf("helper variables are told: %v", c.Notes())
+			t.Errorf("helper variables are reported: %v", c.Notes())
 		}
 		return c
 	}

@@ -10,9 +10,9 @@ import (
 // kraft is what every KRaft case below has.
 const kraft = "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@h:9093\ncontroller.listener.names=CONTROLLER\n"
 
-// TestWhatApacheRefusesToStartWith has one case for each start-up rule of Kafka's on
+// TestSettingsThatApacheRefusesAtStart has one case for each start-up rule of Kafka's on
 // listeners, identity and limits; the text must name the key at fault first.
-func TestWhatApacheRefusesToStartWith(t *testing.T) {
+func TestSettingsThatApacheRefusesAtStart(t *testing.T) {
 	for _, tt := range []struct{ name, text, key, says string }{
 		{"unparseable entry", "listeners=PLAINTEXT:9092", "listeners", "unable to parse"},
 		{"text behind the port", "listeners=PLAINTEXT://h:9092/x", "listeners", "unable to parse"},

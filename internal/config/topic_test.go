@@ -51,7 +51,7 @@ func TestForeverFitsADuration(t *testing.T) {
 	}
 }
 
-func TestDynamicValuesThatCannotBeUsedAreLeftOutAndTold(t *testing.T) {
+func TestUnusableDynamicValuesAreSkippedAndReported(t *testing.T) {
 	c := mustLoad(t, "num.io.threads=4\n")
 	next, notes := c.WithDynamic(
 		map[string]string{"num.io.threads": "x", "log.dirs": "/x", "log.retention.ms": " 5 ", "plugin.key": "v"},

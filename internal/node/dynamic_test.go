@@ -13,7 +13,7 @@ import (
 )
 
 // readAtUse are the keys that the broker reads from its configuration whenever it needs
-// them, so no other package has to be told of a change.
+// them, so no other package has to be notified of a change.
 var readAtUse = []string{
 	"errors.deadletterqueue.auto.create.topics.enable", "errors.deadletterqueue.topic.name.prefix",
 	"barnabas.shutdown.wait.ms", "log.message.downconversion.enable", "min.insync.replicas", "transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",

@@ -184,7 +184,7 @@ func TestOneOfSeveralApacheControllersDoesNotStartAlone(t *testing.T) {
 	}
 }
 
-// A start that was not told to convert a directory of Apache Kafka leaves it as it is, whether it names ZooKeeper or not. Apache's
+// A start that was not asked to convert a directory of Apache Kafka leaves it as it is, whether it names ZooKeeper or not. Apache's
 // service could have called this program by mistake.
 func TestApacheDirectoryIsConvertedOnlyOnDemand(t *testing.T) {
 	dir := t.TempDir()
@@ -237,7 +237,7 @@ func TestApacheDirectoryIsConvertedOnlyOnDemand(t *testing.T) {
 	}
 }
 
-// A node of Apache Kafka had three data directories, one of which was lost, and was killed before it had told where the partitions of a new
+// A node of Apache Kafka had three data directories, one of which was lost, and was killed before it had reported where the partitions of a new
 // topic are. The import goes on with what is there, and so does the next start.
 func TestApacheNodeWithALostDirectoryIsTakenOver(t *testing.T) {
 	ids := []string{"Fyap8yhnw5g2lwF7QYfS1g", "IzTWgPnXCKPFEHb7I-QNzA", "tLrsqFpK0tsT_Y_0fQ6c5Q"}

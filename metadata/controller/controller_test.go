@@ -80,7 +80,7 @@ func TestABrokerThatMayStopIsNotLetInAgain(t *testing.T) {
 	}
 }
 
-func TestAReplicaLeadsFromTheDirectoryThatIsTold(t *testing.T) {
+func TestReplicaLeadsFromReportedDirectory(t *testing.T) {
 	gone, online := protocol.UUID{1}, protocol.UUID{2}
 	draft := metadata.NewDraft(metadata.EmptyImage())
 	for _, r := range []metadata.Record{

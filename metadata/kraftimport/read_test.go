@@ -172,7 +172,7 @@ func TestTornTailEndsTheLog(t *testing.T) {
 	}
 }
 
-func TestWhatIsMissingOrCorruptIsAnError(t *testing.T) {
+func TestMissingOrCorruptDataIsAnError(t *testing.T) {
 	if _, err := Read(fstest.MapFS{}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("empty directory: %v", err)
 	}
@@ -229,7 +229,7 @@ func FuzzRecord(f *testing.F) {
 }
 
 // testdata/3.9.2-directories was written by one node of Apache Kafka 3.9.2 with three data directories. Topic early has a partition in each of
-// them, and the third directory was lost. Topic late was created in the second before the node was killed, which had yet to tell where its partitions are.
+// them, and the third directory was lost. Topic late was created in the second before the node was killed, which had yet to report where its partitions are.
 func TestDirectoriesKeepTheirMeaning(t *testing.T) {
 	m, err := Read(os.DirFS("testdata/3.9.2-directories"))
 	if err != nil {

@@ -365,7 +365,7 @@ func TestFailedReplicaIsAssignedToALostDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	beat := metadata.BrokerHeartbeat{ID: 1, FailedReplicas: []protocol.TopicPartition{{Topic: "orders"}, {Topic: "deleted"}}}
-	for range 3 { // it is told once
+	for range 3 { // it is reported once
 		if _, err := s.Heartbeat(t.Context(), beat); err != nil {
 			t.Fatal(err)
 		}

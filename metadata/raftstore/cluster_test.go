@@ -363,7 +363,7 @@ func TestApacheDirectoryBecomesAStore(t *testing.T) {
 }
 
 // A node that is no controller follows over connections that it has opened itself.
-func TestANodeThatNobodyCanConnectToFollows(t *testing.T) {
+func TestNodeWithoutInboundConnectionsFollows(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := clusterOptions(t, network, 4)
 	for i := range opts {
@@ -442,7 +442,7 @@ func TestFollowerComesBackAtAnotherAddress(t *testing.T) {
 }
 
 // By its own log it still belongs to the cluster.
-func TestRemovedNodeJoinsAnewThoughNobodyLeadsAtFirst(t *testing.T) {
+func TestRemovedNodeRejoinsThoughThereIsNoLeaderAtFirst(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := clusterOptions(t, network, 3)
 	stores := openAll(t, network, opts)

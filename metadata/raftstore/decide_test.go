@@ -126,7 +126,7 @@ func TestAllLeadersAreBalancedInOneInterval(t *testing.T) {
 }
 
 // While the controller waits for its log it reads no heartbeats, so the silence of a broker in that time proves nothing.
-func TestNobodyIsFencedForASlowLog(t *testing.T) {
+func TestSlowLogFencesNoBroker(t *testing.T) {
 	opts := testOptions(t, t.TempDir())
 	var passed atomic.Int64
 	opts.Controller = controller.Options{SessionTimeout: 9 * time.Second, Now: func() time.Time { return time.Unix(1e9, passed.Load()) }}

@@ -52,7 +52,7 @@ func (f failingFile) Sync() error {
 }
 
 // A log that cannot be written is reported once, and the next start has everything that was written before.
-func TestFailedWriteIsToldOf(t *testing.T) {
+func TestFailedWriteIsReported(t *testing.T) {
 	for name, atSync := range map[string]bool{"write": false, "fsync": true} {
 		t.Run(name, func(t *testing.T) {
 			disk := failingFS{fs.New(), new(atomic.Bool), atSync}

@@ -23,7 +23,7 @@ func (s *brokenStable) SetUint64(key []byte, value uint64) error {
 }
 
 // A term that cannot be written is reported, at a start and later, and does not end the process.
-func TestFailedWriteOfTheTermIsToldOf(t *testing.T) {
+func TestFailedWriteOfTermIsReported(t *testing.T) {
 	for left := range 3 {
 		config := raft.DefaultConfig()
 		config.LocalID, config.LogOutput = "1", io.Discard

@@ -96,7 +96,7 @@ func TestSnapshotTakesThePlaceOfTheLog(t *testing.T) {
 	}
 }
 
-func TestSomebodyElsesDirectoryIsRefused(t *testing.T) {
+func TestForeignDirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	opts := testOptions(t, dir)
 	opts.ClusterID = "aaaaaaaaaaaaaaaaaaaaaA"
@@ -217,7 +217,7 @@ func TestConcurrentCommandsShareEntries(t *testing.T) {
 			name := fmt.Sprintf("topic-%d", i)
 			id := create(t, s, name, 1).ID
 			if topic := s.Image().Topic(name); topic == nil || topic.ID != id || topic.Partitions[0].Leader != 1 {
-				t.Errorf("%s is not to be read by who created it", name)
+				t.Errorf("%s is not visible on the node that created it", name)
 			}
 		})
 	}

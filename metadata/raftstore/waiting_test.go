@@ -98,7 +98,7 @@ func TestNodeWithAClusterOfItsOwnDoesNotStartBesideAnother(t *testing.T) {
 		}
 	}
 	stopNode(first)
-	// What the operator is told to do.
+	// Follow the advice that the error gives to the operator.
 	opts[1].Dir, opts[1].DirectoryID, opts[1].ClusterID = t.TempDir(), protocol.NewUUID(), ""
 	openAll(t, network, opts)
 }

@@ -197,7 +197,7 @@ func TestReaderGivesTheSameInAnyPieces(t *testing.T) {
 }
 
 // TestZstdOfAnyWindowIsRead covers the three ways a frame may go: whole, as a stream, and
-// whole again if its window is too large for one. The frames do not tell their size, as
+// whole again if its window is too large for one. The frames do not state their size, as
 // Java's do not.
 func TestZstdOfAnyWindowIsRead(t *testing.T) {
 	large := bytes.Repeat(inputs()["large"], 3)
@@ -213,7 +213,7 @@ func TestZstdOfAnyWindowIsRead(t *testing.T) {
 			for at := 0; at < size; at += 100_000 {
 				w.Write(data[at:min(at+100_000, size)])
 				if at == 0 {
-					w.Flush() // from here on the size cannot be told
+					w.Flush() // from here on the size is unknown
 				}
 			}
 			w.Close()

@@ -88,7 +88,7 @@ const patience = 5 * time.Minute
 func (b *bench) add(name, unit string, value float64) { b.table.add(string(b.kind), name, unit, value) }
 
 // What every broker and the floor keep of a load. Small segments and little retention let a
-// run of many loads fit on the disk; who writes fast rolls and removes as much more often.
+// run of many loads fit on the disk; a faster broker rolls and removes segments more often.
 const (
 	segmentBytes   = 256 << 20
 	retentionBytes = 512 << 20

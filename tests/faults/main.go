@@ -83,7 +83,7 @@ func main() {
 	flag.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
 	flag.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
 	flag.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
-	flag.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "what goes on meanwhile and is checked; also input and, after it, what reads it: "+
+	flag.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "the loads that run during the faults and are checked; also input and, after it, what reads it: "+
 		"copy (a classic group copies it in transactions), copies (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
 	flag.IntVar(&s.rate, "rate", 100, "records per second and partition")
 	flag.IntVar(&s.producers, "producers", 3, "of transactions")

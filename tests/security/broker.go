@@ -211,7 +211,7 @@ func (w *world) startBroker() error {
 			continue
 		}
 		if protocol == "SASL_SSL" {
-			c[prefix+"ssl.client.auth"] = "requested" // who shows a certificate must have a good one
+			c[prefix+"ssl.client.auth"] = "requested" // a client that shows a certificate must have a valid one
 		}
 		c[prefix+"plain.sasl.jaas.config"] = plainModule + fmt.Sprintf(` required username="admin" password=%q user_admin=%[1]q user_plain-user="plain secret";`, adminPassword)
 		for _, m := range []string{"scram-sha-256", "scram-sha-512"} {

@@ -145,7 +145,7 @@ var aclLoads = []struct {
 	{"16 connections, five requests at a time", 16, 5},
 }
 
-// acls tells what ten thousand ACLs add to a one-record produce, in two ways, since what is
+// acls measures what ten thousand ACLs add to a one-record produce, in two ways, since what is
 // judged is smaller than what two equal processes differ by.
 //
 // What the ACLs add is measured by a benchmark of the broker in one process, to some
@@ -198,7 +198,7 @@ func (c *cost) acls(ctx context.Context) error {
 }
 
 // addedByACLs runs the broker's own benchmark and returns, by requests at a time, the median
-// of what ACLs add in nanoseconds, and its bounds.
+// time that ACLs add, in nanoseconds, and its bounds.
 func (c *cost) addedByACLs(ctx context.Context) (map[int][3]float64, error) {
 	cmd := exec.CommandContext(ctx, "go", "test", "./broker", "-run", "^$", "-bench", "ProduceWithACLs", "-benchtime", fmt.Sprintf("%dx", 100*c.rounds))
 	cmd.Dir = c.cache.Root
@@ -316,7 +316,7 @@ func manyACLs(ctx context.Context, addr string, count int) error {
 		}
 		return err
 	}
-	// The load's own first: once there are others, who has none is refused.
+	// The load's own ACL comes first: once there are others, a user without one is refused.
 	if err := create(kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Topics("load").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (k *keys) authority(name string) error {
 }
 
 // issue makes NAME.key and NAME.crt, and NAME.pem with both, signed by the authority. The
-// file is made beside its place and renamed, so that nobody reads half of it.
+// file is written under another name and renamed, so that no reader sees half of it.
 func (k *keys) issue(authority, name, commonName, keyType string, days int) error {
 	option := []string{"-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"}
 	if keyType == "ec" {

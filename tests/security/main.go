@@ -1,4 +1,4 @@
-// Command security runs real Kafka clients through every way of proving who they are, on
+// Command security runs real Kafka clients through every authentication mechanism, on
 // plaintext and TLS, against one broker with ACLs, and shows what must not get in.
 //
 //	go run ./tests/security                          everything below up to -parts, against Barnabas

@@ -55,7 +55,7 @@ func badCredentials(mechanism string) string {
 	return "58 Authentication failed during authentication due to invalid credentials with SASL mechanism " + mechanism
 }
 
-// onWire runs on a connection of our own, and then proves that who was not let in is not
+// onWire runs on a connection of our own, and then proves that a refused client is not
 // served.
 func onWire(f func(w *world, c *wire) error) func(*world, *row) error {
 	return func(w *world, r *row) error {

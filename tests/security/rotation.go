@@ -329,8 +329,8 @@ func principalOf(storeType string) string {
 	return map[string]string{"JKS": "mtls-jks", "PKCS12": "mtls-pkcs12", "PEM": "mtls-pem"}[storeType]
 }
 
-// passwords changes a SCRAM password again and again: from the answer on the new one is good
-// and no other, and who is in stays in.
+// passwords changes a SCRAM password again and again: after each response only the new one is
+// valid, and sessions that are logged in stay open.
 func (r *rotation) passwords(ctx context.Context, p *principal) error {
 	adm := kadm.NewClient(r.w.admin)
 	login := func(password string) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-// principal is somebody with topics and groups of their own.
+// principal is a user with its own topics and groups.
 type principal struct {
 	name     string
 	password string

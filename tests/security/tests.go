@@ -94,7 +94,7 @@ type testResult struct {
 
 // testResults are those of whole tests, and of skipped parts of them.
 func testResults(out []byte) (results []testResult) {
-	said := map[string]string{}
+	outputs := map[string]string{}
 	for in := bufio.NewScanner(bytes.NewReader(out)); in.Scan(); {
 		var e struct{ Action, Test, Output string }
 		if json.Unmarshal(in.Bytes(), &e) != nil || e.Test == "" {
@@ -102,25 +102,25 @@ func testResults(out []byte) (results []testResult) {
 		}
 		switch e.Action {
 		case "output":
-			said[e.Test] += e.Output
+			outputs[e.Test] += e.Output
 		case "pass":
 			switch {
-			case strings.Contains(said[e.Test], "SKIPPED"): // a part of it that is no test of its own
-				results = append(results, testResult{e.Test, fmt.Errorf("skipped: %s", said[e.Test])})
+			case strings.Contains(outputs[e.Test], "SKIPPED"): // a part of it that is no test of its own
+				results = append(results, testResult{e.Test, fmt.Errorf("skipped: %s", outputs[e.Test])})
 			case !strings.Contains(e.Test, "/"):
 				results = append(results, testResult{name: e.Test})
 			}
 		case "skip":
-			results = append(results, testResult{e.Test, fmt.Errorf("skipped: %s", said[e.Test])})
+			results = append(results, testResult{e.Test, fmt.Errorf("skipped: %s", outputs[e.Test])})
 		case "fail":
-			results = append(results, testResult{e.Test, fmt.Errorf("failed: %s", said[e.Test])})
+			results = append(results, testResult{e.Test, fmt.Errorf("failed: %s", outputs[e.Test])})
 		}
 	}
 	return results
 }
 
 // apacheForTests is a broker as -broker.apache and -broker.apache.tokens want it: alice may
-// do everything, bob and nobody have no ACLs.
+// do everything, the users bob and "nobody" have no ACLs.
 func (w *world) apacheForTests() (*peers.Broker, string, error) {
 	ports, err := peers.FreePorts(2)
 	if err != nil {

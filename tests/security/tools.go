@@ -60,7 +60,7 @@ var apacheSteps = []toolStep{
 	{"kafka-delegation-tokens", []string{"--expire", "--expiry-time-period", "-1", "--hmac", "HMAC"}, `Completed expire`},
 }
 
-// login is who runs the commands: somebody who may.
+// login is the user that runs the commands. It has the rights for them.
 type login struct {
 	name     string
 	listener string

@@ -32,7 +32,7 @@ func (w *world) dial(listener string, certificate *tls.Certificate) (*wire, erro
 	return w.dialRecorded(listener, certificate, nil)
 }
 
-// recorded is a connection of which all that is sent is kept, as somebody on the way could.
+// recorded is a connection that keeps all bytes that are sent, as an eavesdropper could.
 type recorded struct {
 	net.Conn
 	sent *bytes.Buffer

@@ -74,7 +74,7 @@ func TestReplacementIsJavas(t *testing.T) {
 	}
 }
 
-func TestWhatRE2ReadsOtherwiseIsRefused(t *testing.T) {
+func TestSyntaxThatDiffersInRE2IsRefused(t *testing.T) {
 	for _, pattern := range []string{
 		"(?=a)", "(?!a)", "(?<=a)", "(?<!a)", `(a)\1`, "a++", "a*+", "a?+", "(?>a)", "[a-z&&[^b]]", "[a[b]]", `\v`, "(?U)a*", "(?iU)a",
 		"(?x)a", `\Z`, `\h`, `\R`, `\X`, `\G`, "[]a]", "[^]a]", "(", "*",

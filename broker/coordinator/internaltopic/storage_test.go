@@ -12,7 +12,7 @@ import (
 )
 
 // A follower goes while a record is being replicated, and the leader stays the same in the next leader epoch. The record is in its
-// log, so a coordinator must not be told that it may not be. That is not certain if another broker has led the partition in between.
+// log, so a coordinator must not get an error that leaves this open. That is not certain if another broker has led the partition in between.
 func TestAppendGoesOnInTheNextLeaderEpoch(t *testing.T) {
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
 	if err != nil {

@@ -72,6 +72,6 @@ func TestFormatLeavesOutWhatCannotBeUsed(t *testing.T) {
 		t.Errorf("%+v, %v", p, err)
 	}
 	if _, _, err := Format([]string{file}, id, 7, true); err == nil {
-		t.Error("nothing could be formatted, and nobody was told")
+		t.Error("no directory could be formatted, but there is no error")
 	}
 }

@@ -149,7 +149,7 @@ func TestTextKeepsTheOrderOfKeys(t *testing.T) {
 }
 
 // A branch that cannot fit is left at the first mismatch.
-func TestBranchesAreToldApartAtOnce(t *testing.T) {
+func TestBranchIsLeftAtFirstMismatch(t *testing.T) {
 	branches := make([]string, 50)
 	for i := range branches {
 		var properties strings.Builder

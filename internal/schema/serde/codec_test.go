@@ -73,7 +73,7 @@ func TestDataAndJSON(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotFitIsRefused(t *testing.T) {
+func TestDataThatDoesNotMatchSchemaIsRefused(t *testing.T) {
 	for _, tt := range []struct {
 		kind               sr.SchemaType
 		schema, text, want string

@@ -25,7 +25,7 @@ func brokers(t *testing.T, e *env) {
 	}
 	e.fence(1)
 	if p := e.partition("t", 0); p.Leader != metadata.NoLeader || !slices.Equal(p.ISR, []int32{1}) {
-		t.Errorf("with nobody left: %+v", p)
+		t.Errorf("with no broker left: %+v", p)
 	}
 	e.unfence(2)
 	if p := e.partition("t", 0); p.Leader != metadata.NoLeader {

@@ -88,7 +88,7 @@ func incrementalAlterConfigs(t *testing.T, e *env) {
 	})
 	alter(metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}, set("some.key", "50000"))
 	if reloads != 2 {
-		t.Errorf("a broker's key that is set again is told %d times, not once after the first", reloads-1)
+		t.Errorf("a broker's key that is set again caused %d reloads after the first, want 1", reloads-1)
 	}
 	out, err := e.IncrementalAlterConfigs(e.ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{
 		{Resource: topic, Changes: []metadata.ConfigChange{set("flush.ms", "1")}}, {Resource: topic, Changes: []metadata.ConfigChange{set("flush.ms", "2")}}}})

@@ -39,7 +39,7 @@ func (p *Peer) Open(c *Cache, addr, logPath string) (Client, error) {
 	return p.open(c, addr, logPath, Security{})
 }
 
-// OpenAs is Open for a listener that asks who it is.
+// OpenAs is like Open, for a listener that requires authentication.
 func (p *Peer) OpenAs(c *Cache, addr, logPath string, as Security) (Client, error) {
 	return p.open(c, addr, logPath, as)
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// heldPort is a port of 127.0.0.1 that nobody else who asks for a free one gets, in this process or another, until
+// heldPort is a port of 127.0.0.1 that no other request for a free port gets, in this process or another, until
 // it is closed or garbage. A socket is bound to it and does not listen. It was bound without SO_REUSEADDR, which fails
 // if another process has the port or holds it. Since then it has SO_REUSEADDR, so that a broker, whose listener
 // has it too, can listen there, again and again.
@@ -20,7 +20,7 @@ type heldPort struct {
 
 func (p *heldPort) release() { p.socket.Close() }
 
-// holdPorts picks free ports. They lie below the range that outgoing connections take theirs from, so that nobody
+// holdPorts picks free ports. They lie below the range that outgoing connections take theirs from, so that no connection
 // gets one by accident before it is used.
 func holdPorts(count int) ([]*heldPort, error) {
 	var held []*heldPort
@@ -59,7 +59,7 @@ func holdPort(number int) (*heldPort, error) {
 	return &heldPort{number, os.NewFile(uintptr(fd), fmt.Sprint("port ", number))}, nil
 }
 
-// FreePorts returns ports of 127.0.0.1 that nobody uses or holds right now.
+// FreePorts returns ports of 127.0.0.1 that are neither in use nor held right now.
 func FreePorts(count int) ([]int, error) {
 	ports, release, err := HoldPorts(count)
 	if err == nil {

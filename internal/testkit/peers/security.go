@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Security is how a client proves who it is and what it trusts. The zero value is a
+// Security is how a client authenticates and which certificates it trusts. The zero value is a
 // plaintext connection without a login. Paths are absolute.
 type Security struct {
 	TLS       bool
@@ -75,7 +75,7 @@ func (s *Security) env() []string {
 	return env
 }
 
-// file writes it where an adapter is told to look, and returns what the adapter's
+// file writes it to the file that an adapter reads, and returns what the adapter's
 // environment must hold: see tests/compat/interop/adapters/PROTOCOL.md.
 func (s *Security) file(path string, text []byte) ([]string, error) {
 	if s.none() {

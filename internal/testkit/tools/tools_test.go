@@ -63,7 +63,7 @@ func TestUbuntuIsRecognized(t *testing.T) {
 	}
 }
 
-func TestInstallSaysWhatIsMissing(t *testing.T) {
+func TestInstallReportsMissingTools(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	err := Install(&bytes.Buffer{}, "kcat", "mvn")
 	if err == nil || !strings.Contains(err.Error(), "mvn, kcat are not installed") || !strings.Contains(err.Error(), "maven kcat") {

@@ -320,7 +320,7 @@ func TestPagesShowWhatACLsAllow(t *testing.T) {
 	bob.wants("a topic without a right", 403, "barnabas acl create --allow-principal User:bob --operation Describe --topic treasury")
 	bob.get("/topics/absent")
 	if bob.status != 403 || strings.ReplaceAll(bob.page, "absent", "treasury") != known {
-		t.Error("the page tells whether a hidden topic exists")
+		t.Error("the page reveals whether a hidden topic exists")
 	}
 	bob.get("/group?id=treasury")
 	bob.wants("a group without a right", 403, "--group treasury")

@@ -88,7 +88,7 @@ func TestInstanceLendsNoRightsToAnotherAddress(t *testing.T) {
 	}
 }
 
-func TestWhatAnInstanceKeepsIsBounded(t *testing.T) {
+func TestInstanceStateIsBounded(t *testing.T) {
 	_, _, alice, _ := guarded(t)
 	many := func(element string, n int) string { return strings.Repeat(element+",", n) + element }
 	instance := alice.newInstance("billing", `{}`)

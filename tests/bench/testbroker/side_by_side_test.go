@@ -246,7 +246,7 @@ func BenchmarkSideBySide(b *testing.B) {
 	row := func(what string, ours, fake, floor any, goal string, holds bool) {
 		fmt.Fprintf(table, "%s\t%v\t%v\t%v\t%s\t%s\n", what, ours, fake, floor, goal, map[bool]string{true: "holds", false: "MISSED"}[holds])
 	}
-	// The goals are for the whole time. The second row tells how much of it a broker can change.
+	// The goals are for the whole time. The second row shows how much of it a broker can change.
 	rowsWithFloor := func(what string, s [sides]samples, goal string, most time.Duration) {
 		row(what, &s[ours], &s[fake], &s[floor], goal, s[ours].median() <= most)
 		fmt.Fprintf(table, "    above the floor\t%v\t%v\t\t\t\n", s[ours].above(&s[floor]), s[fake].above(&s[floor]))

@@ -143,7 +143,7 @@ func diffLists(path string, a, b wire.List, report func(path, a, b string)) {
 	}
 }
 
-// names returns what every element of a list is about, nil if that is not told, or not
+// names returns what every element of a list is about, nil if that is not known, or not
 // different for each.
 func names(list wire.List) []string {
 	var out []string

@@ -12,10 +12,10 @@ import (
 type explanation struct {
 	event     int        // 0 for all
 	script    string     // regular expression of script names, "" for all
-	asked     string     // regular expression of what was asked, of generated requests, "" for all
+	asked     string     // regular expression for the request, if it is generated; "" for all
 	path      string     // regular expression of paths
 	peer      peers.Kind // "" for all, Apache43 for all of 4.x
-	theirs    string     // regular expression of what they answer, "" for all
+	theirs    string     // regular expression for their answer; "" for all
 	ours      string
 	inCluster bool // holds for clusters of several brokers alone
 	why       string

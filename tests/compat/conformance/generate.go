@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 )
 
-// generated is what requests are made of without anybody's hand: for each API and version
+// generated makes requests automatically: for each API and version
 // bodies built from the schema. Each exchange is of a kind; see kinds. The same seed makes
 // the same bytes for every broker, apart from ids that the broker made.
 type generated struct {

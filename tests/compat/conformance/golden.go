@@ -28,7 +28,7 @@ type golden struct {
 	events  map[peers.Kind][]event
 }
 
-// fileName is made of what is asked and where the difference was.
+// fileName derives the name from the request and from the path of the difference.
 func (g *golden) fileName(path string) string {
 	sum := fnv.New32a()
 	for i := range g.list {

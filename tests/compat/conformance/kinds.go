@@ -193,7 +193,7 @@ func (m *maker) duplicate(tree *wire.Struct) bool {
 	list := s.in.Get(s.field.Name).(wire.List)
 	again := wire.Clone(pick(m, list...))
 	if sub, ok := again.(*wire.Struct); ok && m.rand.IntN(2) == 0 {
-		// Another value of what is no name.
+		// Another value for a field that is not a name.
 		for i := range s.field.Fields {
 			f := &s.field.Fields[i]
 			if i > 0 && sub.Has(f.Name) && !f.Array && f.Kind != schema.Struct {
@@ -317,7 +317,7 @@ func (m *maker) enum(tree *wire.Struct) bool {
 	return true
 }
 
-// unknownTag adds a tagged field that nobody knows.
+// unknownTag adds a tagged field that no schema defines.
 func (m *maker) unknownTag(tree *wire.Struct) bool {
 	if m.version < m.api.Request.Flexible {
 		return false
@@ -363,7 +363,7 @@ func (m *maker) impossibleLength(x *exchange) bool {
 	return true
 }
 
-// strangeHeader leaves out the client id, or adds a tagged field that nobody knows.
+// strangeHeader leaves out the client id, or adds a tagged field that no schema defines.
 func (m *maker) strangeHeader(x *exchange) bool {
 	x.header = nullClientID
 	if m.version >= m.api.Request.Flexible && m.rand.IntN(2) == 0 {

@@ -176,7 +176,7 @@ var hashOrdered = map[place]string{
 	{3, "Partitions"}:         "PartitionIndex",
 	{32, "Configs"}:           "Name",
 	{19, "Configs"}:           "Name",
-	{20, "Responses"}:         "Name", // shuffled, so that nobody learns from places
+	{20, "Responses"}:         "Name", // shuffled, so that the positions reveal nothing
 	{34, "Results"}:           "TopicName",
 	{34, "Partitions"}:        "PartitionIndex",
 	{49, "Entity"}:            "EntityType",

@@ -228,7 +228,7 @@ var connectionScripts = []script{
 			p := t.on(sprintf("c%d", i)).sendBody(req.Key(), version, append(body(version, req), 0xde, 0xad))
 			tree, state := p.receive(patience)
 			if req.Key() == 16 {
-				tree = nil // everybody's groups
+				tree = nil // the groups of all scripts
 			}
 			p.record(tree, state)
 		}

@@ -43,7 +43,7 @@ func asInstance(id string) func(*kmsg.ConsumerGroupHeartbeatRequest) {
 	return func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.InstanceID = &id }
 }
 
-// do sends a heartbeat and keeps what the member is told.
+// do sends a heartbeat and keeps the member's state from the response.
 func (m *consumerMember) do(req *kmsg.ConsumerGroupHeartbeatRequest) *Answer {
 	a := m.t.do(req)
 	if a.int("ErrorCode") != 0 {
@@ -67,7 +67,7 @@ func (m *consumerMember) do(req *kmsg.ConsumerGroupHeartbeatRequest) *Answer {
 	return a
 }
 
-// confirm says which partitions the member has: those that it was told to have.
+// confirm reports which partitions the member has: those of its last assignment.
 func (m *consumerMember) confirm() *kmsg.ConsumerGroupHeartbeatRequest {
 	return m.heartbeat(func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.Topics = slices.Clone(m.assigned) })
 }

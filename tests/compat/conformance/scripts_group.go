@@ -455,7 +455,7 @@ var groupScripts = []script{
 		t.offsetsTopic()
 		g := t.name("g")
 		m := t.on("a").join(joinGroup(g, "")).str("MemberId")
-		t.do(offsetCommit(g, m, 1, topic, id, 0, 5)) // nobody has synced
+		t.do(offsetCommit(g, m, 1, topic, id, 0, 5)) // no member has synced
 		t.do(syncGroup(g, m, 1, m, "x"))
 		two := joinGroup(g, "")
 		two.MemberID = t.on("b").do(two).str("MemberId")
@@ -675,7 +675,7 @@ var groupScripts = []script{
 	}},
 }
 
-// offsetCommitTopicless commits nothing, which tells what the group thinks of the member.
+// offsetCommitTopicless commits nothing, which shows whether the group accepts the member.
 func offsetCommitTopicless(group, member string, generation int32) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.MemberID, req.Generation, req.RetentionTimeMillis = group, member, generation, -1

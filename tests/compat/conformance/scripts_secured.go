@@ -161,7 +161,7 @@ func sweepAPI(key int16, needs []need) func(t *T) {
 				p := c.send(at(t.version, sweepRequest(key, t.version, n, uuid)))
 				p.label = phase + ", " + p.label
 				if tree := t.recordOurs(p); key == 11 && tree != nil && tree.Get("ErrorCode") == int64(0) {
-					// Who has joined leaves, or the next one would wait for him.
+					// A member that has joined leaves again, or the next one would wait for it.
 					member, _ := tree.Get("MemberId").(string)
 					t.quiet(func() { t.on("setup").do(at(4, leaveGroup(n, member))) })
 				}

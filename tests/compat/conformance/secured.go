@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Of a secured run the brokers have an authorizer and a second listener where one logs in.
-// Who comes by the first listener is a super user: that is how scripts prepare and look.
+// In a secured run the brokers have an authorizer and a second listener that requires a login.
+// A client of the first listener is a super user. Scripts use it to prepare and inspect state.
 
-// users is how many users there are beside nobody, who has no ACLs ever: more than scripts
+// users is the number of users besides the user "nobody", which never has ACLs. It is more than scripts
 // that run at the same time.
 const users = 64
 

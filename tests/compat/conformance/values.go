@@ -131,7 +131,7 @@ func (m *maker) harmless(s *wire.Struct, in string) {
 		}
 	case 49:
 		if in == "Entity" && s.Get("EntityName") == nil {
-			s.Set("EntityName", m.name("user")) // a default would throttle everybody
+			s.Set("EntityName", m.name("user")) // a default would throttle all clients
 		}
 		m.makeOwn(s, "EntityName")
 	case 51:
@@ -278,7 +278,7 @@ func (m *maker) value(f *schema.Field, in string) any {
 		return m.rand.IntN(2) == 0
 	case schema.UUID:
 		if m.api.Key == 71 || m.api.Key == 72 {
-			// What one may do depends on what one has done; nobody else has these ids.
+			// The valid requests depend on the earlier ones; no other member has these ids.
 			return wire.UUID(pick(m, m.ids[0], m.ids[1], [16]byte{}))
 		}
 		return wire.UUID(pick(m, m.ids[0], m.ids[1], [16]byte{}, [16]byte{1, 2, 3}))

@@ -157,8 +157,8 @@ func (d *differ) records() {
 	}
 }
 
-// cleaned tells what the cleaner and retention had to do, so that nobody takes two brokers
-// that did nothing for two that agree.
+// cleaned reports what the cleaner and retention had to do, so that two brokers
+// that did nothing are not mistaken for two that agree.
 func (d *differ) cleaned(s *script) {
 	sent := map[string]int{}
 	for _, step := range s.steps {

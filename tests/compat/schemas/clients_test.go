@@ -28,7 +28,7 @@ const (
 var formats = []string{"avro", "json", "protobuf"}
 
 // Each client gets the registry's URL, the prefix of its topics and the three schemas. For each format it writes the order as
-// bob, reads it with another connection, and tries both as carl, who has no rights. It prints a line: the format, the data in
+// bob, reads it with another connection, and tries both as carl, a user without rights. It prints a line: the format, the data in
 // hex, the id that it has read from the order, and the statuses of carl's two attempts.
 func TestSerializers(t *testing.T) {
 	if !*withPeers {

@@ -52,7 +52,7 @@ func parseGoTest(path string) ([]result, error) {
 	defer f.Close()
 	var order []string
 	ended := map[string]result{}
-	said := map[string]string{} // the last line of each test
+	lastLine := map[string]string{} // the last line of each test
 	current := ""
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 64<<20)
@@ -61,7 +61,7 @@ func parseGoTest(path string) ([]result, error) {
 		if m := testGoesOn.FindStringSubmatch(line); m != nil {
 			current = m[1]
 		} else if m := testSays.FindStringSubmatch(line); m != nil {
-			said[current] = m[1]
+			lastLine[current] = m[1]
 		}
 		if m := testBegins.FindStringSubmatch(line); m != nil {
 			order = append(order, m[1])
@@ -74,7 +74,7 @@ func parseGoTest(path string) ([]result, error) {
 		r := result{name: m[2], status: map[string]status{"PASS": passed, "FAIL": failed, "SKIP": skipped}[m[1]]}
 		r.duration, _ = time.ParseDuration(m[3])
 		if r.status == skipped {
-			r.reason = said[r.name]
+			r.reason = lastLine[r.name]
 		}
 		ended[r.name] = r
 	}

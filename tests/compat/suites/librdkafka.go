@@ -168,7 +168,7 @@ var (
 )
 
 // librdkafkaTests reads the names of the tests from the table in test.c: those that need a
-// broker, nobody at the keyboard and no patience with a known bug of librdkafka.
+// broker, are not interactive and do not hit a known bug of librdkafka.
 func librdkafkaTests(path string) ([]string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -113,7 +113,7 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 }
 
 // The controller and the other brokers log in to each other with a password that was changed while they ran: a broker that comes
-// back is told what it leads.
+// back receives its leaderships.
 func TestControllerUsesItsChangedPassword(t *testing.T) {
 	t.Parallel()
 	tools.Need(t, "java", "mvn")

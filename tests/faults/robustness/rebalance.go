@@ -77,7 +77,7 @@ func (c *client) stable(group string) (member, error) {
 	return m, err
 }
 
-// untilRebalance sends heartbeats until the group has another member who wants to join.
+// untilRebalance sends heartbeats until the group has another member that wants to join.
 func (c *client) untilRebalance(m member) error {
 	for {
 		req := kmsg.NewPtrHeartbeatRequest()
@@ -123,7 +123,7 @@ func rebalances(count int) []scenario {
 			return err
 		}},
 		pairs("members gone while one rejoins", func(_, second *client, its member) error {
-			return second.Send(joinRequest(its.group, "")) // waits for the other, who never comes back
+			return second.Send(joinRequest(its.group, "")) // waits for the other member, which never comes back
 		}),
 		pairs("followers gone while they sync", func(first, second *client, its member) error {
 			if err := errors.Join(second.Send(joinRequest(its.group, "")), first.untilRebalance(its), first.Send(joinRequest(its.group, its.id))); err != nil {

@@ -197,7 +197,7 @@ type apacheRound struct {
 	scene  *scene
 	dir    string                    // apache is in it, the damaged copy
 	reason string                    // why it did not serve the last time
-	named  []protocol.TopicPartition // who was to blame by what it said
+	named  []protocol.TopicPartition // the partitions that its message named as the cause
 }
 
 // start starts Apache on a copy with these damaged partitions, the others whole, and
@@ -297,7 +297,7 @@ func namedByError(log, dir string) bool {
 	return false
 }
 
-// firstLine is the first line of a log that tells of an error, of an exception if there is one.
+// firstLine is the first line of a log that reports an error, or an exception if there is one.
 func firstLine(text string) string {
 	for _, word := range []string{"Exception", ""} {
 		for line := range strings.Lines(text) {

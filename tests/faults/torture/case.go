@@ -183,7 +183,7 @@ func (c *caseRun) named(text string) bool {
 func (d *damage) dirNamed(text, dir string) bool {
 	base := filepath.Base(d.path)
 	if base == "meta.properties" && strings.Contains(text, base) {
-		return true // two that disagree: nobody knows which is right
+		return true // the two disagree, and it is unknown which is right
 	}
 	return (base == "meta.properties" || base == ".lock") && strings.Contains(text, filepath.Join(dir, filepath.Dir(d.path)))
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // operations are started before the broker is killed, or its disk fails, in the middle of them.
-// Appends go on meanwhile.
+// Appends continue while they run.
 var operations = map[string]func(c *systemCase, ctx context.Context, admin *kadm.Client) error{
 	"rolls":         func(*systemCase, context.Context, *kadm.Client) error { return nil }, // the appends do that
 	"compaction":    (*systemCase).compact,

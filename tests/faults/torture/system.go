@@ -211,7 +211,7 @@ func (c *systemCase) appendToAll(rounds int) error {
 	return nil
 }
 
-// healthy says whether the administration port tells of a problem if, and only if, appends are refused.
+// healthy checks that the administration port reports a problem if, and only if, appends are refused.
 func (c *systemCase) healthy() error {
 	ready, err := askAdmin(c.dir, "/readyz")
 	if err == nil && strings.Contains(ready, "degraded:") != (c.refused != "") {

@@ -196,7 +196,7 @@ func (p *served) take(b []byte, offset int64) (next int64) {
 				last = h.LastOffset()
 			}
 			if last < next || last >= p.end {
-				return next // nobody knows where this would lead
+				return next // the result of this would be unpredictable
 			}
 		}
 		for o, text := range records {

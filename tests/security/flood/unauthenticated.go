@@ -127,7 +127,7 @@ type unauthenticatedClient struct {
 }
 
 func (s *unauthenticatedClient) run() {
-	// Ten addresses, none of which is that of those who have logged in.
+	// Ten addresses, all different from those of the clients that have logged in.
 	from := &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+s.id/2%10))}
 	dialer := net.Dialer{LocalAddr: from, Timeout: 10 * time.Second, Control: func(_, _ string, raw syscall.RawConn) error {
 		return raw.Control(func(fd uintptr) {

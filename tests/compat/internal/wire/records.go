@@ -28,7 +28,7 @@ func ReadRecords(b []byte) List {
 }
 
 // cut is what is left of a batch. Apache fills answers of old versions up with the
-// beginning of a message that never was, at offset -1; that is told apart.
+// beginning of a message that does not exist, at offset -1; that case is recognized.
 func cut(b []byte) any {
 	if bytes.HasPrefix([]byte("\xff\xff\xff\xff\xff\xff\xff\xff"), b[:min(len(b), 8)]) {
 		return (&Struct{}).Set("padding", int64(len(b)))

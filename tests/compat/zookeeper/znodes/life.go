@@ -187,7 +187,7 @@ func (l *life) users() {
 	alter(nil, []kadm.DeleteSCRAM{{User: "gone", Mechanism: kadm.ScramSha512}})
 }
 
-// token makes a delegation token, for which somebody must have logged in.
+// token creates a delegation token, which requires an authenticated user.
 func (l *life) token(address string) {
 	if l.err != nil {
 		return

@@ -1,7 +1,7 @@
 // Package ledger has the loads of the fault harness. Each of them keeps a ledger of what the cluster has promised, and
-// holds it against what clients see, during the faults and after them.
+// compares it with what clients see, during the faults and after them.
 //
-// A promise that is broken while the load goes on is told to the cluster (Cluster.Fail), which ends the run.
+// A promise that is broken while the load goes on is reported to the cluster (Cluster.Fail), which ends the run.
 package ledger
 
 import (

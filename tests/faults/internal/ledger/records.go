@@ -105,7 +105,7 @@ func (l *Records) each(f func(*track)) {
 	}
 }
 
-// note tells the cluster of an error.
+// note reports an error to the cluster.
 func (l *Records) note(err error) {
 	if err != nil {
 		l.c.Fail(err)
@@ -274,7 +274,7 @@ func (l *Records) Silent(since time.Time) (silent string) {
 	return silent
 }
 
-// Check implements [Ledger]: the reader comes to the end of what was acknowledged, and the partitions begin where they may.
+// Check implements [Ledger]: the reader reaches the last acknowledged record, and each partition has a valid start offset.
 func (l *Records) Check() error {
 	marks := map[*track]int64{}
 	l.each(func(t *track) { marks[t] = t.mark() })

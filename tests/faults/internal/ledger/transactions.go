@@ -320,7 +320,7 @@ func (l *Transactions) lastSeen() bool {
 	return true
 }
 
-// check holds what was read against what the producers were told.
+// check compares what was read with the responses that the producers received.
 func (l *Transactions) check() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

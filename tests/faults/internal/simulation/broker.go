@@ -75,7 +75,7 @@ func (b *broker) image() *metadata.Image { return b.cluster.quorum.images[b.lear
 func (b *broker) start() {
 	c := b.cluster
 	if c.quorum.leader == b {
-		c.quorum.depose() // nobody has noticed yet that it was gone
+		c.quorum.depose() // its absence has not been noticed yet
 	}
 	b.host = host{world: b.world, index: b.index, life: b.life + 1, up: true, settle: b.afterEvent}
 	b.waiting, b.controls = nil, false
@@ -220,7 +220,7 @@ func (b *broker) heartbeat() {
 	})
 }
 
-// learn is told how far the metadata log is committed.
+// learn receives the committed version of the metadata log.
 func (b *broker) learn(version int) {
 	b.stored = max(b.stored, version)
 	if version <= b.learned {

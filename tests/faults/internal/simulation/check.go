@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// checker holds the cluster to its promises. It sees everything at once, which nobody in the cluster does.
+// checker checks the cluster's guarantees. Unlike any node, it sees the whole state at once.
 type checker struct {
 	cluster   *Cluster
 	batches   map[uint32]*batch // by CRC
@@ -26,8 +26,8 @@ type checker struct {
 type history struct {
 	partition   int32
 	committed   []recordID      // by offset
-	leaders     map[int32]int32 // who committed something in a leader epoch
-	newestEpoch int32           // in which somebody leads
+	leaders     map[int32]int32 // by leader epoch, the broker that committed records in it
+	newestEpoch int32           // the newest epoch that has a leader
 	replicas    []replicaCopy   // by broker
 	// Records below this offset have been deleted at a leader. They can come back after a kill, since a log start offset is written to the
 	// disk once a minute, and leader epochs are forgotten with them. Nothing is promised of them, as on Apache Kafka.
@@ -213,7 +213,7 @@ func (k *checker) checkEpochs(b *broker, h *history, l *log.Log, records []recor
 	}
 }
 
-// checkISR checks that nobody can be elected who lacks what is committed.
+// checkISR checks that no replica that lacks committed records can be elected.
 func (k *checker) checkISR(h *history) {
 	p := k.partition(h.partition)
 	if p == nil {
@@ -272,7 +272,7 @@ func (k *checker) leads(b *broker, h *history, leaderEpoch int32) {
 	h.leaders[leaderEpoch] = b.id
 }
 
-// acknowledge checks what a producer with acks=all is told.
+// acknowledge checks the acknowledgement that a producer with acks=all gets.
 func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, info *log.AppendInfo) {
 	k.look(b)
 	if p.TopicID != k.topic {
@@ -297,10 +297,10 @@ func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, 
 	}
 }
 
-// refused checks an error that a producer is told.
+// refused checks an error that a producer gets.
 func (k *checker) refused(b *broker, p *replication.Partition, sent *batch, err error) {
 	if sent.producer.sending != sent || p.TopicID != k.topic || sent.topics != k.cluster.topics {
-		return // it came late, nobody waits for it
+		return // it came late, and no caller waits for it
 	}
 	if newest := k.partition(p.Partition); newest.Leader == b.id && newest.LeaderEpoch == p.Role().LeaderEpoch && errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) {
 		k.fail("broker %d has forgotten batches of producer %d in partition %d: %v", b.id, sent.producer.number, p.Partition, err)

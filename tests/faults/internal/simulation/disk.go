@@ -100,7 +100,7 @@ func (i *inode) afterPowerCut(seed uint64, name string, now int64) *inode {
 	case 0: // nothing more
 	case 1: // everything
 		data = slices.Clone(i.data)
-	case 2: // what came first, and half of what came next
+	case 2: // the first part, and half of the next
 		n := r.IntN(len(i.written) + 1)
 		for _, c := range i.written[:n] {
 			data = c.apply(data)

@@ -83,7 +83,7 @@ func (w *world) note(numbers ...uint64) {
 	}
 }
 
-// logf tells what happens, if somebody listens.
+// logf records an event, if logging is on.
 func (w *world) logf(format string, args ...any) {
 	if w.trace != nil {
 		w.trace(fmt.Sprintf("%9.3f ", w.now.Seconds()) + fmt.Sprintf(format, args...))

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// faults has things fail, and administrators do their work meanwhile.
+// faults injects failures, and runs administrative commands during them.
 type faults struct {
 	cluster *Cluster
 	kinds   []fault // that this history has
@@ -132,7 +132,7 @@ func (f *faults) kill() bool {
 func (f *faults) restart(b *broker) {
 	down := 2 * sessionTimeout
 	if b.world.chance(2) {
-		down = sessionTimeout / 10 // it is back before anybody has noticed
+		down = sessionTimeout / 10 // it is back before its absence is noticed
 	}
 	f.later(down, func() {
 		b.disturbed = b.world.now
@@ -253,7 +253,7 @@ func (f *faults) isolateOneWay() bool {
 		return false
 	}
 	silent := b.world.chance(2)
-	b.world.logf("broker %d is isolated in one direction, nobody hears it: %v", b.id, silent)
+	b.world.logf("broker %d is isolated in one direction, its messages are lost: %v", b.id, silent)
 	f.cut(b, f.brokersAndSomeClients(), silent, !silent)
 	return true
 }

@@ -85,7 +85,7 @@ type connection struct {
 type sessionPartition struct {
 	topic                   protocol.UUID
 	asked                   kmsg.FetchRequestTopicPartition
-	highWatermark, logStart int64 // that the follower was told
+	highWatermark, logStart int64 // that the follower has received
 }
 
 func (b *broker) connect(_ context.Context, id int32) (replication.LeaderConnection, error) {

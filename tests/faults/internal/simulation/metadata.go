@@ -80,7 +80,7 @@ func (q *quorum) tick() {
 	}
 }
 
-// publish tells the brokers how far the log is committed.
+// publish sends the committed position of the log to the brokers.
 func (q *quorum) publish() {
 	version := len(q.images) - 1
 	for _, b := range q.cluster.brokers {
@@ -117,7 +117,7 @@ func (q *quorum) elect() {
 		return
 	}
 	if candidate.stored < len(q.images)-1 {
-		return // only who has everything that is committed is elected
+		return // only a replica with all committed records is elected
 	}
 	candidate.learn(len(q.images) - 1)
 	q.leader, q.since = candidate, w.now

@@ -132,7 +132,7 @@ type pending struct {
 	fail func()
 }
 
-// hangUp tells those who wait for a process that has ended.
+// hangUp notifies the callers that wait for a process that has ended.
 func (n *network) hangUp(h *host) {
 	for _, c := range h.calls {
 		c.fail()

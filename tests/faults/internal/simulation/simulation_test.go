@@ -11,7 +11,7 @@ import (
 
 var (
 	oneSeed   = flag.Uint64("seed", 0, "run the history of this seed alone, and tell everything that happens")
-	firstSeed = flag.Uint64("from", 1, "the first seed; 0 chooses one that nobody has seen")
+	firstSeed = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
 	seedCount = flag.Int("seeds", defaultSeeds, "how many histories to run")
 )
 
@@ -21,7 +21,7 @@ func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
 	return r
 }
 
-// Whatever fails, no record is lost that was acknowledged with acks=all, and nobody reads one that may yet be lost.
+// Whatever fails, no record is lost that was acknowledged with acks=all, and no consumer reads one that may still be lost.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	if *oneSeed != 0 {
 		r := simulate(t, *oneSeed, func(line string) { fmt.Println(line) })
@@ -38,7 +38,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		r := simulate(t, seed, nil)
 		if r.Violation != "" {
 			failures++
-			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run Promises -seed %d tells all of it", r.Violation, lastLines(t, seed), seed)
+			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run Promises -seed %d prints the whole history", r.Violation, lastLines(t, seed), seed)
 		}
 		total.Events += r.Events
 		total.Time += r.Time
@@ -54,7 +54,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		total.Time, total.Events, total.Committed, total.Compacted, total.Elections, total.CatchUps, total.Faults)
 }
 
-// lastLines runs a history again and returns the end of what it tells.
+// lastLines runs a history again and returns the end of its log.
 func lastLines(t *testing.T, seed uint64) string {
 	const most = 40
 	var lines []string

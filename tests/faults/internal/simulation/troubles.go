@@ -160,7 +160,7 @@ func (f *faults) ailFor(kind trouble) bool {
 	return true
 }
 
-// failures is what node.Node.heartbeat tells the controller of disks and logs that do not work.
+// failures is what the broker's heartbeat reports to the controller about disks and logs that do not work.
 func (b *broker) failures(h *metadata.BrokerHeartbeat) {
 	offline := map[string]protocol.UUID{}
 	for _, d := range b.logs.Dirs() {
