@@ -38,7 +38,7 @@ type FairSemaphore struct {
 	order   []Origin                   // origins that have waiting callers, in the order in which they are served
 }
 
-// NewFairSemaphore returns a Turns that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
+// NewFairSemaphore returns a semaphore that admits the given number of callers at a time. Up to maxWaiting callers per origin may wait.
 func NewFairSemaphore(callers, maxWaiting int) *FairSemaphore {
 	return &FairSemaphore{free: callers, maxWaiting: maxWaiting, waiting: map[Origin][]chan struct{}{}}
 }

@@ -99,7 +99,7 @@ type Gate struct {
 	identity      *Identity // the latest authenticated identity. Invariant: not nil if state is gateOpen
 	expires       bool
 	expiresAt     time.Time     // valid only if the field expires is true
-	delayed       time.Duration // see Delayed
+	delayed       time.Duration // see AddDelay
 	lifetime      time.Duration // length of the session, from the end of the authentication to expiresAt
 	reauthStarted time.Time     // start of the last re-authentication; zero if there was none
 }

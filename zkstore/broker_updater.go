@@ -20,42 +20,42 @@ import (
 type brokerUpdater struct {
 	store  *Store
 	broker *metadata.Broker // the receiving broker's registration
-	epoch  int32            // the controller epoch in which this director was started
+	epoch  int32            // the controller epoch in which this updater was started
 	wake   chan struct{}    // holds one token while there may be something to send
 	cancel context.CancelFunc
 	taken  atomic.Int64 // version of the last image that the broker acknowledged
 }
 
-// directorPause is how long a director waits before it tries again.
-const directorPause = 100 * time.Millisecond
+// updateRetryPause is how long an updater waits before it tries again.
+const updateRetryPause = 100 * time.Millisecond
 
-// keepDirectors starts a director for every other broker in the image. It stops directors whose broker is gone, or that
+// reconcileUpdaters starts an updater for every other broker in the image. It stops updaters whose broker is gone, or that
 // belong to an earlier controller epoch. The caller must hold mu.
-func (s *Store) keepDirectors() {
+func (s *Store) reconcileUpdaters() {
 	image := s.Image()
-	for id, d := range s.directors {
+	for id, d := range s.updaters {
 		if b := image.Broker(id); !s.leads.Load() || b == nil || b.Epoch != d.broker.Epoch || d.epoch != image.ControllerEpoch() {
 			d.cancel()
-			delete(s.directors, id)
+			delete(s.updaters, id)
 		}
 	}
 	if !s.leads.Load() || s.opts.Dial == nil || s.closed {
 		return
 	}
 	for _, b := range image.Brokers() {
-		if b.ID == s.opts.NodeID || s.directors[b.ID] != nil {
+		if b.ID == s.opts.NodeID || s.updaters[b.ID] != nil {
 			continue
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		d := &brokerUpdater{store: s, broker: b, epoch: image.ControllerEpoch(), wake: make(chan struct{}, 1), cancel: cancel}
-		s.directors[b.ID] = d
+		s.updaters[b.ID] = d
 		s.wg.Go(func() { d.run(ctx) })
 	}
 }
 
-// wakeDirectors makes all directors check for changes to send. The caller must hold mu.
-func (s *Store) wakeDirectors() {
-	for _, d := range s.directors {
+// wakeUpdaters makes all updaters check for changes to send. The caller must hold mu.
+func (s *Store) wakeUpdaters() {
+	for _, d := range s.updaters {
 		select {
 		case d.wake <- struct{}{}:
 		default:
@@ -105,7 +105,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(directorPause):
+			case <-time.After(updateRetryPause):
 			}
 			continue
 		}
@@ -334,7 +334,7 @@ func (s *Store) awaitDelivery(ctx context.Context) {
 	for {
 		s.mu.Lock()
 		progress, isServed := s.progress, true
-		for _, d := range s.directors {
+		for _, d := range s.updaters {
 			isServed = isServed && d.taken.Load() >= version
 		}
 		s.mu.Unlock()

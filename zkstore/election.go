@@ -53,7 +53,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 			epoch, err := s.tryBecomeController()
 			switch {
 			case err == nil:
-				return s.beginReign(epoch)
+				return s.startAsController(epoch)
 			case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown):
 				continue
 			}
@@ -128,9 +128,9 @@ func (s *Store) resign() error {
 	return err
 }
 
-// beginReign makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous
+// startAsController makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous
 // controller left unfinished. The caller must hold mu.
-func (s *Store) beginReign(epoch int32) error {
+func (s *Store) startAsController(epoch int32) error {
 	s.logger.Info("This broker is the controller", "controllerEpoch", epoch)
 	if err := s.takeOver(s.opts.NodeID, epoch); err != nil {
 		return err
@@ -140,24 +140,24 @@ func (s *Store) beginReign(epoch int32) error {
 	s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
 	s.replaced.Store(false)
 	s.controller.Activate(image)
-	s.keepDirectors()
+	s.reconcileUpdaters()
 	s.balancing.Reset(min(firstBalance, s.opts.RebalanceInterval))
 	s.reassigning = 0
-	s.inOrder = false
-	if err := s.putInOrder(); err != nil {
+	s.takeoverFinished = false
+	if err := s.finishTakeover(); err != nil {
 		s.logger.Warn("The new controller cannot finish its initialization yet", "err", err)
 		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.rereadChanged try again
 	}
 	return nil
 }
 
-// putInOrder completes what an earlier controller has left unfinished: deletions, partitions without a first leader,
+// finishTakeover completes what an earlier controller has left unfinished: deletions, partitions without a first leader,
 // elections and reassignments. The caller must hold mu.
-func (s *Store) putInOrder() error {
+func (s *Store) finishTakeover() error {
 	err := errors.Join(s.finishDeletions(), s.bringOnline(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.TakeOver(m), nil
 	}), s.followFailedDirs(), s.electAsAsked(), s.reassignAsAsked())
-	s.inOrder = err == nil
+	s.takeoverFinished = err == nil
 	return err
 }
 
@@ -165,7 +165,7 @@ func (s *Store) putInOrder() error {
 // changes to brokers and partitions from the controller's requests. The caller must hold mu.
 func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 	clear(s.deletions)
-	s.keepDirectors()
+	s.reconcileUpdaters()
 	epoch, _, err := s.controllerEpoch()
 	if err != nil {
 		return err

@@ -54,9 +54,9 @@ func (s *Store) followFailedDirs() error {
 		data, _, failed := s.session.get(path)
 		var node failedDirNode
 		if failed == nil && json.Unmarshal(data, &node) == nil {
-			if d := s.directors[node.Broker]; d != nil {
+			if d := s.updaters[node.Broker]; d != nil {
 				d.cancel()
-				delete(s.directors, node.Broker) // keepDirectors starts a new director, which resends the full state
+				delete(s.updaters, node.Broker) // reconcileUpdaters starts a new updater, which resends the full state
 			} else if node.Broker == s.opts.NodeID {
 				failed = s.leaveFailedLogs()
 			}
@@ -66,7 +66,7 @@ func (s *Store) followFailedDirs() error {
 		}
 		err = errors.Join(err, failed)
 	}
-	s.keepDirectors()
+	s.reconcileUpdaters()
 	return err
 }
 

@@ -126,8 +126,8 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 	if !s.leads.Load() {
 		return failed
 	}
-	if !s.inOrder {
-		return errors.Join(failed, s.putInOrder())
+	if !s.takeoverFinished {
+		return errors.Join(failed, s.finishTakeover())
 	}
 	if _, ok := changed[deleteTopicsPath]; ok {
 		failed = errors.Join(failed, s.finishDeletions())

@@ -97,13 +97,13 @@ type Store struct {
 	registered   int64 // the highest broker epoch seen so far
 	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
 	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
-	// directors has an entry for each other broker, while this broker is the controller.
-	directors map[int32]*brokerUpdater
+	// updaters has an entry for each other broker, while this broker is the controller.
+	updaters map[int32]*brokerUpdater
 	// progress is closed and replaced when a broker acknowledges an image.
 	progress chan struct{}
-	// inOrder is true once this controller has completed what the previous one left unfinished.
-	inOrder   bool
-	deletions map[string]*deletedTopic // topic deletions in progress, by topic name
+	// takeoverFinished is true once this controller has completed what the previous one left unfinished.
+	takeoverFinished bool
+	deletions        map[string]*deletedTopic // topic deletions in progress, by topic name
 	// The field reassigning identifies the last reassignment request of an admin tool that this controller has started. It
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassigning int64
@@ -126,7 +126,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	opts.Controller.LocalBroker = opts.NodeID
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(metadata.EmptyImage()), failed: make(chan error, 1), link: newControllerLink(),
-		closing: make(chan struct{}), controller: controller.New(opts.Controller), lastChange: map[string]int{}, directors: map[int32]*brokerUpdater{},
+		closing: make(chan struct{}), controller: controller.New(opts.Controller), lastChange: map[string]int{}, updaters: map[int32]*brokerUpdater{},
 		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balancing: time.NewTimer(opts.RebalanceInterval)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +161,7 @@ func (s *Store) Close() error {
 		session.close() // before locking mu, because the holder of mu may be blocked on ZooKeeper
 		s.mu.Lock()
 		s.closed = true
-		for _, d := range s.directors {
+		for _, d := range s.updaters {
 			d.cancel()
 		}
 		if s.session != session {
@@ -362,12 +362,12 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		s.link.cancelRequest()
 	}
 	if s.leads.Load() && len(delta.Brokers) > 0 {
-		s.keepDirectors()
+		s.reconcileUpdaters()
 	}
 	if s.reassigning != 0 && len(delta.Partitions)+len(delta.TopicsDeleted) > 0 {
 		s.session.noteChange(s.session.chroot + reassignPath) // the reassignments may be complete now
 	}
-	s.wakeDirectors()
+	s.wakeUpdaters()
 }
 
 // nextVersion returns the version of the next image. It is at least the epoch of every broker, because a broker counts as

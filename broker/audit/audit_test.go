@@ -113,13 +113,13 @@ func TestUsersThatWereTriedAreOnRecord(t *testing.T) {
 		t.Fatalf("%d lines, want 5: %s", len(m.lines), m.lines)
 	}
 	try("10.0.0.2", 1000, 2)
-	if len(m.lines) != 5+mostVariants {
-		t.Fatalf("%d lines, want %d", len(m.lines), 5+mostVariants)
+	if len(m.lines) != 5+maxVariants {
+		t.Fatalf("%d lines, want %d", len(m.lines), 5+maxVariants)
 	}
 	now = now.Add(10 * time.Second)
 	try("10.0.0.1", 6, 1)
 	var e Event
-	if err := json.Unmarshal(m.lines[5+mostVariants], &e); err != nil || e.Repeated != 495 || len(m.lines) != 5+mostVariants+6 {
+	if err := json.Unmarshal(m.lines[5+maxVariants], &e); err != nil || e.Repeated != 495 || len(m.lines) != 5+maxVariants+6 {
 		t.Errorf("%v, %+v, %d lines: want 495 repeated", err, e, len(m.lines))
 	}
 	// All addresses together have a bound too.
@@ -164,7 +164,7 @@ func TestFloodOfOneClientHidesNoOtherEvents(t *testing.T) {
 		{Kind: Authorization, Outcome: Denied, Principal: "User:bob", Peer: "10.0.0.1", API: "Metadata", Resource: "Topic:LITERAL:a"},
 		{Kind: Authorization, Outcome: Denied, Principal: "User:bob", Peer: "10.0.0.1", API: "Metadata", Resource: "Topic:LITERAL:b"},
 	}
-	for i := range mostVariants {
+	for i := range maxVariants {
 		others = append(others, Event{Kind: Authentication, Outcome: Failed, Peer: "10.0.0.1", Mechanism: "PLAIN", Reason: fmt.Sprint("user ", i)})
 	}
 	for _, e := range others {

@@ -75,7 +75,7 @@ func (l *Log) FailClosed() bool { return l.Enabled() && l.opts.FailClosed }
 const storePatience = 10 * time.Second
 
 // Record writes the event to every sink. With Options.FailClosed, it waits until all sinks have stored the event, and
-// returns an error if any of them fails. Use Note if the caller continues whether or not the event is stored.
+// returns an error if any of them fails. Use RecordAsync if the caller continues whether or not the event is stored.
 func (l *Log) Record(e Event) error {
 	if !l.FailClosed() {
 		l.RecordAsync(e)
@@ -123,7 +123,7 @@ func (l *Log) write(e Event, stored func(error)) {
 	if e.Kind == Authorization || e.Kind == Authentication && e.Outcome == Failed {
 		// The reason of a failed authentication contains the user name that was tried. Passing it as the variant gets
 		// attempts with different user names written too.
-		skipped, ok := l.repeats.SayVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), e.Peer+" "+e.Resource, e.Reason, e.Time)
+		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), e.Peer+" "+e.Resource, e.Reason, e.Time)
 		if !ok {
 			stored(nil)
 			return

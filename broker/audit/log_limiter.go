@@ -25,7 +25,7 @@ type LogLimiter struct {
 
 	seed  maphash.Seed
 	since time.Time // start of the current interval; the next field is reset when a new one starts
-	told  int       // number of extra variants (see SayVariant) written in the current interval
+	told  int       // number of extra variants (see AllowVariant) written in the current interval
 }
 
 // logLineKey identifies a log line: lines with the same fields count as repetitions.
@@ -38,14 +38,14 @@ type logLineKey struct {
 type repeatCount struct {
 	last     time.Time
 	skipped  int64
-	variants [mostVariants]uint64 // hashes of the variants written since the time in the field last
+	variants [maxVariants]uint64 // hashes of the variants written since the time in the field last
 	told     int
 }
 
-// mostVariants limits how many variants of one line are written per LogLimiter.Every. Variants have the same [logLineKey] but differ
+// maxVariants limits how many variants of one line are written per LogLimiter.Every. Variants have the same [logLineKey] but differ
 // in some other detail, such as the user name of a failed login. Across all lines, at most LogLimiter.Most extra variants are
 // written per interval.
-const mostVariants = 16
+const maxVariants = 16
 
 // maxDetailBytes limits the size of an entry: a longer detail is replaced by its digest.
 const maxDetailBytes = 512
@@ -63,12 +63,12 @@ func (r *LogLimiter) Allow(client, kind, detail string, now time.Time) (skipped 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, skipped, ok = r.sayLocked(logLineKey{client, kind, detail}, now)
+	_, skipped, ok = r.allowLocked(logLineKey{client, kind, detail}, now)
 	return skipped, ok
 }
 
-// sayLocked is Say. It also returns the entry of the line, nil if the line has no entry of its own.
-func (r *LogLimiter) sayLocked(l logLineKey, now time.Time) (own *repeatCount, skipped int64, ok bool) {
+// allowLocked is like Allow. It also returns the entry of the line, nil if the line has no entry of its own.
+func (r *LogLimiter) allowLocked(l logLineKey, now time.Time) (own *repeatCount, skipped int64, ok bool) {
 	if len(l.detail) > maxDetailBytes {
 		digest := sha256.Sum256([]byte(l.detail))
 		l.detail = string(digest[:])
@@ -117,16 +117,16 @@ func (r *LogLimiter) entryLocked(l *logLineKey, now time.Time) *repeatCount {
 	return e
 }
 
-// SayVariant is Say for lines that come in variants, such as failed logins from one address with different user names. Where
-// Say would suppress the line as a repetition, SayVariant still lets it pass if its variant is new, up to mostVariants per
+// AllowVariant is like Allow for lines that come in variants, such as failed logins from one address with different user names. Where
+// Allow would suppress the line as a repetition, AllowVariant still lets it pass if its variant is new, up to maxVariants per
 // interval.
-func (r *LogLimiter) SayVariant(client, kind, detail, variant string, now time.Time) (skipped int64, ok bool) {
+func (r *LogLimiter) AllowVariant(client, kind, detail, variant string, now time.Time) (skipped int64, ok bool) {
 	if r.Every <= 0 {
 		return 0, true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, skipped, ok := r.sayLocked(logLineKey{client, kind, detail}, now)
+	e, skipped, ok := r.allowLocked(logLineKey{client, kind, detail}, now)
 	if e == nil {
 		return skipped, ok
 	}
@@ -140,10 +140,10 @@ func (r *LogLimiter) SayVariant(client, kind, detail, variant string, now time.T
 	switch {
 	case ok:
 		e.told = 0
-	case slices.Contains(e.variants[:e.told], hash) || e.told == mostVariants || r.told >= r.Most:
+	case slices.Contains(e.variants[:e.told], hash) || e.told == maxVariants || r.told >= r.Most:
 		return skipped, false
 	default:
-		e.skipped-- // sayLocked counted the line as skipped, but it is written after all
+		e.skipped-- // allowLocked counted the line as skipped, but it is written after all
 		r.told++
 	}
 	e.variants[e.told] = hash

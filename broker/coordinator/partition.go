@@ -33,7 +33,7 @@ type Partition[M Machine[W], W Write] struct {
 	mu         sync.Mutex
 	status     partitionStatus
 	machine    M     // Invariant: while active, all records that it was loaded from are replicated
-	hasMachine bool  // set once the log has been read, even before it is replicated; see Look
+	hasMachine bool  // set once the log has been read, even before it is replicated; see Inspect
 	deferred   []any // events that arrived while loading and must not be lost
 
 	queue     []W // writes that are not appended yet
@@ -41,7 +41,7 @@ type Partition[M Machine[W], W Write] struct {
 	appending bool
 	effects   []func()
 	replies   []func()
-	working   bool // Invariant: one goroutine at a time works on the queues, see work
+	working   bool // Invariant: one goroutine at a time works on the queues, see drainQueues
 
 	builder protocol.BatchBuilder // encodes the records of the current append into the field batch
 	batch   []byte
@@ -117,7 +117,7 @@ func (p *Partition[M, W]) Inspect(f func(M)) protocol.ErrorCode {
 	return protocol.None
 }
 
-// queueLocked queues a machine's actions. The method work executes them.
+// queueLocked queues a machine's actions. The method drainQueues executes them.
 func (p *Partition[M, W]) queueLocked(a Actions[W]) {
 	p.queue = append(p.queue, a.Writes...)
 	p.effects = append(p.effects, a.Effects...)
@@ -133,11 +133,11 @@ func call(list []func()) {
 // maxRounds is how many rounds one goroutine works on the queues before it hands over to another.
 const maxRounds = 8
 
-// drainQueues processes the queues until they are empty. If another goroutine is already doing so, work returns immediately,
+// drainQueues processes the queues until they are empty. If another goroutine is already doing so, it returns immediately,
 // because that goroutine also picks up the new actions. This also keeps an effect or append that completes synchronously
 // from causing recursion.
 //
-// work is usually called by a connection's goroutine, which must get back to reading its client's next request. Under
+// The caller is usually a connection's goroutine, which must get back to reading its client's next request. Under
 // constant writes from other clients the queues may never become empty, so after maxRounds it hands over to a goroutine of
 // the runtime.
 func (p *Partition[M, W]) drainQueues() {

@@ -234,8 +234,8 @@ func (r *Runtime[M, W]) Deliver(partition int32, event any) {
 	}
 }
 
-// TellAll is Tell for all partitions.
-func (r *Runtime[M, W]) TellAll(event any) {
+// DeliverAll is like Deliver, for all partitions.
+func (r *Runtime[M, W]) DeliverAll(event any) {
 	for _, p := range r.Partitions() {
 		p.deliver(event)
 	}

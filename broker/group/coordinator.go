@@ -94,7 +94,7 @@ func (c *Coordinator) TopicsDeleted(topics []Topic) {
 		c.deleted.add(topics[i].ID)
 		e.names[topics[i].Name], e.ids[topics[i].ID] = struct{}{}, struct{}{}
 	}
-	c.TellAll(e)
+	c.DeliverAll(e)
 }
 
 // TransactionCompleted notifies the coordinator that a producer's commit or abort marker has been written to a partition of

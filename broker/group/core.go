@@ -86,7 +86,7 @@ type (
 		groupID string
 		atMs    int64
 	}
-	// lookEvent is a read-only access to the core. It calls the function lookUpCached, which must not modify the core.
+	// lookEvent is a read-only access to the core. It calls the function look, which must not modify the core.
 	lookEvent struct {
 		groupID string // the group that is read
 		every   bool   // all groups are read; groupID is ignored
@@ -232,7 +232,7 @@ func (c *core) getOrCreate(groupID string) *group {
 }
 
 // finishChange must be called at the end of every handler that has changed a group. If the group holds nothing and has no record
-// in the log, settle drops it. Otherwise it sets the timer for the group's next deadline.
+// in the log, it is dropped. Otherwise the timer is set for the group's next deadline.
 func (c *core) finishChange(g *group) {
 	if g.generation == 0 && g.modernState() == nil && g.isVoid() {
 		delete(c.groups, g.id)

@@ -175,7 +175,7 @@ type group struct {
 	consumer *consumerGroup
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
-	savedState      // tracks which changes are in the log. Classic groups do not use the field savedState.unsaved.
+	savedState      // tracks which changes are in the log. Classic groups do not use its field unsaved.
 	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
 
 	armedMs int64 // when the group's timer fires next, 0 if none is set. Invariant: not later than nextDeadline
@@ -226,7 +226,7 @@ func (g *group) remove(id string) {
 	}
 }
 
-// unlinkMember removes a member from all fields of the group except g.members and g.leaderID. The method compact later updates
+// unlinkMember removes a member from all fields of the group except g.members and g.leaderID. The method removeUnlinked later updates
 // these two for all unlinked members in one pass, because one pass for each member would take quadratic time.
 func (g *group) unlinkMember(m *member) {
 	m.removed = true

@@ -149,7 +149,7 @@ func (c *core) removeMembers(g *group, members []*member, code protocol.ErrorCod
 	g.removeUnlinked()
 }
 
-// removeMember removes one member, as a step of removing several. The caller must call g.compact after the last one. Until
+// removeMember removes one member, as a step of removing several. The caller must call g.removeUnlinked after the last one. Until
 // then g.members may contain removed members, so members must be looked up by id.
 func (c *core) removeMember(g *group, m *member, code protocol.ErrorCode) {
 	c.answerJoin(g, m, joinFailed("", code))

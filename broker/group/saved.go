@@ -50,7 +50,7 @@ func (c *core) save(s *savedState, records []record, all func(tombstones []recor
 	s.position = c.position
 }
 
-// saveMembers calls save for a consumer or streams group, and then calls settle.
+// saveMembers calls save for a consumer or streams group, and then calls finishChange.
 func (c *core) saveMembers(g *group, records []record, finish func(protocol.ErrorCode)) {
 	all := g.allRecords
 	if g.modernState() == nil { // it has just become a classic group, whose one record holds the whole state

@@ -48,7 +48,7 @@ func CopyingThrottle(c *request.Context) replication.Throttle {
 
 func newThrottle(c *request.Context, replicas string, rate func(*config.Replication) int64) *copyThrottle {
 	q := &c.Config().Broker().Quota
-	return &copyThrottle{c: c, replicas: replicas, rate: rate, measure: quota.NewCopying(q.ReplicationWindowCount, q.ReplicationWindowSize)}
+	return &copyThrottle{c: c, replicas: replicas, rate: rate, measure: quota.NewReplicationMeter(q.ReplicationWindowCount, q.ReplicationWindowSize)}
 }
 
 // bytesPerSecond returns the rate limit of KIP-73 for a partition, math.MaxInt64 if it is not throttled.

@@ -20,7 +20,7 @@ type clientMemory struct {
 	key         clientKey
 	connections int // guarded by clientTable.mu
 
-	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see arrivals
+	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see incomingMemory
 	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
 }
 

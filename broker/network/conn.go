@@ -73,7 +73,7 @@ type Conn struct {
 	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool          // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
-	lingers         atomic.Bool          // the client gets time to read the last response, see linger
+	lingers         atomic.Bool          // the client gets time to read the last response, see closeAfterResponse
 	waiting         unauthenticatedEntry // guarded by Server.unauthenticated.mu
 	charged         int                  // bytes of buf that count against the memory limit of unauthenticated clients
 

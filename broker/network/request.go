@@ -147,7 +147,7 @@ func (r *Request) AcquireMemory(size int64) {
 // for larger requests.
 const maxResponseMemory = 20 << 20
 
-// Charge accounts for bytes that are added to the response. They count against the request's Budget and against the memory
+// Charge accounts for bytes that are added to the response. They count against the request's ResponseBudget and against the memory
 // that all requests share, but Charge never waits. It reports whether the response may grow further; if not, the handler
 // refuses the remaining elements with ErrResponseTooLarge.
 func (r *Request) Charge(size int) bool {

@@ -12,8 +12,8 @@ type ReplicationMeter struct {
 	began  time.Time
 }
 
-// NewCopying returns a Copying that measures over count samples of the given duration.
-func NewCopying(count int, size time.Duration) *ReplicationMeter {
+// NewReplicationMeter returns a ReplicationMeter that measures over count samples of the given duration.
+func NewReplicationMeter(count int, size time.Duration) *ReplicationMeter {
 	return &ReplicationMeter{window: newWindow(count, size.Milliseconds())}
 }
 

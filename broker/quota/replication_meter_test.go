@@ -8,7 +8,7 @@ import (
 // What is saved up in the first window may be copied at once, then the rate is the bound.
 func TestCopyingComesDownToItsBound(t *testing.T) {
 	const bound, seconds = 10_000, 120
-	c := NewCopying(11, time.Second)
+	c := NewReplicationMeter(11, time.Second)
 	began := time.Unix(1, 0)
 	total, now := int64(0), began
 	for now.Before(began.Add(seconds * time.Second)) {

@@ -82,7 +82,7 @@ func ChargeMutations(r *network.Request, strictFrom int16, partitions int) error
 	return nil
 }
 
-// RefundMutations refunds what Mutate charged for partitions that were later rejected, and recomputes the throttle time.
+// RefundMutations refunds what ChargeMutations charged for partitions that were later rejected, and recomputes the throttle time.
 func RefundMutations(r *network.Request, partitions int) {
 	c := ClientOf(r)
 	if partitions <= 0 || !c.Context.Quotas.Limits().Any(quota.ControllerMutation) {

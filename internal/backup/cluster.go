@@ -42,7 +42,7 @@ func wrapError(err error, format string, args ...any) error {
 	return wrapBrokerError(err, "", format, args...)
 }
 
-// wrapBrokerError is like failed, with the message that a broker has sent with the error.
+// wrapBrokerError is like wrapError, with the message that a broker has sent with the error.
 func wrapBrokerError(err error, message, format string, args ...any) error {
 	if err == nil {
 		return nil

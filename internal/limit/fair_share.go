@@ -1,12 +1,12 @@
 // Package limit divides the capacity of a bounded table among the clients that create its entries.
 package limit
 
-// FairShare counts the entries of a table that clients can fill, and decides whether a client may add more. The field Most
-// sets the limit. The first Most entries are available to any client, even to a single one. Beyond that there is a reserve
-// of another Most entries, which a client may use only while it holds at most an eighth of the remaining reserve. So a
+// FairShare counts the entries of a table that clients can fill, and decides whether a client may add more. The field Max
+// sets the limit. The first Max entries are available to any client, even to a single one. Beyond that there is a reserve
+// of another Max entries, which a client may use only while it holds at most an eighth of the remaining reserve. So a
 // table that one client has filled still has room for hundreds of other clients.
 //
-// Places holds no entries itself. It must be guarded by the lock that guards the table.
+// A FairShare holds no entries itself. It must be guarded by the lock that guards the table.
 type FairShare[Client comparable] struct {
 	Max int
 

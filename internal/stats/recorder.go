@@ -33,13 +33,13 @@ type Recorder struct {
 	history  *history
 	refusals refusalLog
 
-	wanted chan struct{} // closed by Begin
+	wanted chan struct{} // closed by EnableHistory
 	begin  sync.Once
 	stop   context.CancelFunc
 	done   sync.WaitGroup
 }
 
-// New returns a recorder. It records refusals immediately, but takes samples only after both Start and Begin have been
+// New returns a recorder. It records refusals immediately, but takes samples only after both Start and EnableHistory have been
 // called.
 func New(o Options) *Recorder {
 	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}

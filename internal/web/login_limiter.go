@@ -40,7 +40,7 @@ func (g *loginLimiter) countAttempt(network netip.Addr, user string, now time.Ti
 	return wait
 }
 
-// beginOnce is like begin, but for programs, which send the same credentials on many connections and again after each
+// beginOnce is like countAttempt, but for programs, which send the same credentials on many connections and again after each
 // refusal. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
 // with an old password locks the user out. If the login succeeds, the caller must call the returned function. The argument
 // credentials must not equal any user name, because both are used as keys in the same map.

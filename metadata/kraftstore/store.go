@@ -224,7 +224,7 @@ func (s *Store) refresh(ctx context.Context) error {
 	return s.catchUp(ctx)
 }
 
-// ownCommand is like command, but for the broker's own requests. It needs no slot, so clients cannot delay it.
+// ownCommand is like runCommand, but for the broker's own requests. It needs no slot, so clients cannot delay it.
 func (s *Store) ownCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	answer, mayRepeat, err = s.quorum.askController(ctx, r)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// audiencePatience is the longest time that the response to a command waits until all live brokers have applied the
+	// applyTimeout is the longest time that the response to a command waits until all live brokers have applied the
 	// change. If a broker takes longer, later responses do not wait for it until it has caught up.
-	audiencePatience = 500 * time.Millisecond
+	applyTimeout = 500 * time.Millisecond
 	// serveTimeout limits how long the leader waits for another node to confirm that it has applied an image version.
 	serveTimeout = 5 * time.Second
 )
@@ -25,7 +25,7 @@ type committedEntry struct {
 }
 
 // applyTracker runs on the leader and tracks which image version each of the other nodes serves. A node serves a version once it
-// has applied it and shows it to clients. The audience notifies the nodes of each committed entry at once, so that the
+// has applied it and shows it to clients. The tracker notifies the nodes of each committed entry at once, so that the
 // answer to a command can wait until every live broker serves the change. A client that then queries another broker sees the
 // effect.
 type applyTracker struct {
@@ -44,7 +44,7 @@ type member struct {
 	slow   bool // responses do not wait for this node
 }
 
-func newAudience(s *Store) *applyTracker {
+func newApplyTracker(s *Store) *applyTracker {
 	return &applyTracker{store: s, members: map[raft.ServerID]*member{}, changed: make(chan struct{})}
 }
 
@@ -129,13 +129,13 @@ func (a *applyTracker) reportVersions(c *decider) {
 	}
 }
 
-// wait returns when every live broker serves the version, or after audiencePatience.
+// wait returns when every live broker serves the version, or after applyTimeout.
 func (a *applyTracker) wait(version uint64) {
 	others := a.store.otherServers()
 	if len(others) == 0 {
 		return
 	}
-	patience := time.NewTimer(audiencePatience)
+	patience := time.NewTimer(applyTimeout)
 	defer patience.Stop()
 	for {
 		a.mu.Lock()

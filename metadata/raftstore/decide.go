@@ -250,7 +250,7 @@ func (s *Store) decideBatch(first *request) {
 		first.finish(protocol.ErrUnknownServerError)
 		return
 	}
-	s.audience.reportVersions(s.controller)
+	s.tracker.reportVersions(s.controller)
 	image := s.Image()
 	b := &commandBatch{base: image, head: image, encoded: s.scratch[:0]}
 	s.decideOne(b, first)
@@ -283,7 +283,7 @@ func (s *Store) decideBatch(first *request) {
 	}
 	if waiting != nil {
 		s.answering.Go(func() {
-			s.audience.wait(version)
+			s.tracker.wait(version)
 			for _, r := range waiting {
 				r.finish(r.err)
 			}
@@ -364,7 +364,7 @@ func (s *Store) proposeEncoded(base *metadata.Image, count int, encoded []byte) 
 	switch response := future.Response().(type) {
 	case uint64:
 		if !s.isAlone() {
-			s.audience.announceCommit(committedEntry{index: future.Index(), term: response})
+			s.tracker.announceCommit(committedEntry{index: future.Index(), term: response})
 		}
 	case error:
 		var code protocol.ErrorCode

@@ -38,7 +38,7 @@ const (
 
 	raftLink = 1 // hashicorp/raft's NetworkTransport
 	callLink = 2 // see callFrame
-	parkLink = 3 // idle until the accepting node needs a connection; see parking
+	parkLink = 3 // idle until the accepting node needs a connection; see parkedConns
 )
 
 const (

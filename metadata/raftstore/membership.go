@@ -290,7 +290,7 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 	} else if err := s.addNode(ctx, request); err != nil {
 		return nil, err
 	} else {
-		s.audience.announceToNewNode(raft.ServerID(request.Name))
+		s.tracker.announceToNewNode(raft.ServerID(request.Name))
 	}
 	return appendValue(nil, reflect.ValueOf(&out).Elem()), nil
 }

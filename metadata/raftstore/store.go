@@ -37,7 +37,7 @@ type Store struct {
 	links     *nodeConnections
 	transport raft.Transport
 	network   *raft.NetworkTransport // the transport that the field above wraps; nil if links is nil
-	audience  *applyTracker
+	tracker   *applyTracker
 	contacts  *followerContacts
 	inherited *Inherited    // result of Options.Inherited; set before nodeConnections.start
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
@@ -94,7 +94,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	opts.Controller.Voters = s.voterIDs
 	s.controller = controller.New(opts.Controller)
-	s.audience = newAudience(s)
+	s.tracker = newApplyTracker(s)
 	s.contacts = &followerContacts{store: s, followers: map[raft.ServerID]contact{}}
 	s.alone.Store(opts.Network == nil)
 	err := s.openRaft(ctx)
@@ -402,7 +402,7 @@ func (s *Store) raftConfig(logger *raftLogger) *raft.Config {
 	config.HeartbeatTimeout = s.opts.HeartbeatTimeout + time.Millisecond
 	config.ElectionTimeout = config.HeartbeatTimeout
 	config.LeaderLeaseTimeout = s.opts.HeartbeatTimeout
-	config.CommitTimeout = s.opts.HeartbeatTimeout / 2 // audience notifies followers sooner than this
+	config.CommitTimeout = s.opts.HeartbeatTimeout / 2 // the applyTracker notifies followers sooner than this
 	config.SnapshotThreshold = s.opts.SnapshotThreshold
 	config.TrailingLogs = aloneTrailingLogs
 	config.MaxAppendEntries = 512

@@ -22,7 +22,7 @@ type Pool struct {
 	wg     sync.WaitGroup                     // counts the goroutines of all Senders
 }
 
-// New returns Peers that cannot connect to other brokers until Configure is called. The argument secret is the cluster
+// New returns a Pool that cannot connect to other brokers until Configure is called. The argument secret is the cluster
 // secret, or nil.
 func New(c *request.Context, secret *interbroker.Secret) *Pool {
 	return &Pool{Context: c, secret: secret}

@@ -114,5 +114,5 @@ func (c *Coordinator) TopicsDeleted(ids []protocol.UUID) {
 	for _, id := range ids {
 		gone[id] = struct{}{}
 	}
-	c.TellAll(gone)
+	c.DeliverAll(gone)
 }

@@ -102,7 +102,7 @@ func (c *Comparison[T]) Try(compare func() bool) bool {
 // are recorded.
 func (c *Comparison[T]) IsTrying() bool { return c.trying > 0 }
 
-// Fail records a problem and returns false. String arguments are truncated with Shown.
+// Fail records a problem and returns false. String arguments are truncated with Truncate.
 func (c *Comparison[T]) Fail(at *Place, format string, args ...any) bool {
 	if c.trying == 0 && len(c.problems) < maxProblems {
 		for i, a := range args {

@@ -24,7 +24,7 @@ type Mismatch struct {
 	path   []string // the innermost field first
 }
 
-// Mismatchf returns a Mismatch. String arguments are truncated with Shown.
+// Mismatchf returns a Mismatch. String arguments are truncated with Truncate.
 func Mismatchf(format string, args ...any) error { return &Mismatch{format: format, args: args} }
 
 // InField adds an enclosing field to the path of err, if err is a Mismatch, and returns err.

@@ -166,7 +166,7 @@ func CanonicalForm(text string) (string, error) {
 	return formOf(found)
 }
 
-// CanonicalForm returns what the function Form returns for the schema's text.
+// CanonicalForm returns what the function CanonicalForm returns for the schema's text.
 func (s *Schema) CanonicalForm() string { return s.form }
 
 func formOf(found protocompile.SearchResult) (string, error) {

@@ -126,7 +126,7 @@ func (s *Store) Refresh(ctx context.Context) error {
 }
 
 // readToEnd reads the topic to its end. If another goroutine starts and finishes such a read while this call waits for the
-// lock, attempt returns that result instead of reading again.
+// lock, readToEnd returns that result instead of reading again.
 func (s *Store) readToEnd(ctx context.Context) error {
 	before := s.begun.Load()
 	if err := take(ctx, s.turn); err != nil {

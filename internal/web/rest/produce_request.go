@@ -86,7 +86,7 @@ func (r requestReader) expect(kind jsontext.Kind) error {
 	return err
 }
 
-// readObject reads a JSON object. For each name in it, object calls the function member, which must consume the value.
+// readObject reads a JSON object. For each name in it, readObject calls the function member, which must consume the value.
 func (r requestReader) readObject(member func(name string) error) error {
 	if err := r.expect('{'); err != nil {
 		return err
