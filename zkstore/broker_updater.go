@@ -65,6 +65,8 @@ func (s *Store) wakeUpdaters() {
 
 // run sends changes until ctx ends or another controller has taken over.
 func (d *brokerUpdater) run(ctx context.Context) {
+	// Invariant: sent is the last image for which the broker has answered all requests. After a failure the difference is
+	// computed from it again, so the broker may get a change twice but never misses one. The first difference is the whole state.
 	sent := metadata.EmptyImage()
 	var conn Conn
 	defer func() {

@@ -11,6 +11,12 @@ import (
 
 // deletedTopic is a topic that has been removed from the metadata. Its znodes stay until all other brokers have deleted their
 // replicas of it. Otherwise a new topic with the same name would find the old logs.
+//
+// A deletion has three steps, and a new controller resumes it from the marker:
+//
+//  1. A marker znode is created under deleteTopicsPath, and the topic leaves the image.
+//  2. Each other broker with a replica acknowledges the deletion, and leaves waitsFor.
+//  3. The topic's znodes are removed, and the marker last.
 type deletedTopic struct {
 	topic    *metadata.Topic
 	waitsFor []int32

@@ -41,6 +41,8 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 			return nil
 		}
 		s.leads.Store(false)
+		// This broker does not act as the controller. If the znode is missing, it runs for election. A lost race and a lost
+		// response both lead to another read of the znode.
 		if stat == nil {
 			all, err := s.reader().readBrokers()
 			if err != nil {
@@ -135,6 +137,8 @@ func (s *Store) startAsController(epoch int32) error {
 	if err := s.takeOver(s.opts.NodeID, epoch); err != nil {
 		return err
 	}
+	// The epoch was raised before the metadata was read, so the fenced writes of the previous controller have failed since
+	// then. The image is a safe basis for decisions.
 	s.leads.Store(true)
 	image := s.Image()
 	s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))

@@ -58,6 +58,17 @@ type Conn interface {
 }
 
 // Store implements [metadata.Store] on ZooKeeper.
+//
+// A store is in one of three states:
+//
+//   - It follows: another broker is the controller, or none is. See beginFollowing.
+//   - It is the controller: its session has created the ephemeral znode /controller. See startAsController.
+//   - Its session has expired. It keeps the last image, and renewSession retries until there is a new session.
+//
+// settleController chooses between the first two, at the start of each session and whenever /controller changes.
+//
+// Invariant: a change that this broker decides is published only after ZooKeeper has accepted it. The image may lag behind
+// ZooKeeper, but it is never ahead.
 type Store struct {
 	// Constant after Open.
 	opts      Options
@@ -70,6 +81,8 @@ type Store struct {
 	wg        sync.WaitGroup
 
 	// The flag leads is true while this broker is the controller. Written with mu held.
+	// It can still be true after another broker has taken over, so safety does not rest on it: transaction.commit checks
+	// epochVersion in ZooKeeper, which every election changes.
 	leads atomic.Bool
 	// The field current holds the same value as the session field, for goroutines that must not wait for mu.
 	current atomic.Pointer[session]
@@ -232,6 +245,8 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.apply([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: clusterID}}); err != nil {
 		return err
 	}
+	// The controller is settled, and all metadata read, before the broker registers. A controller sends commands as soon as it
+	// sees the registration.
 	if err := s.settleController(ctx, true); err != nil {
 		return err
 	}
@@ -394,6 +409,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 			}
 		}
 		next, delta := draft.Finish(s.nextVersion())
+		// The next image is valid but not published. It is dropped unless ZooKeeper accepts the whole change.
 		err = s.write(delta)
 		var stale *staleError
 		switch {
@@ -422,7 +438,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 			}
 		default:
 			s.logger.Warn("The metadata could not be written to ZooKeeper", "err", err)
-			if errors.Is(err, errUnknown) {
+			if errors.Is(err, errUnknown) { // the response was lost, so the write may have succeeded
 				if err := s.reload(); err != nil {
 					s.logger.Warn("The metadata could not be read from ZooKeeper", "err", err)
 				}

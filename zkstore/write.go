@@ -86,6 +86,8 @@ func (s *Store) write(delta *metadata.Delta) error {
 	t := &transaction{store: s}
 	after := delta.After
 	deleted, created := map[string]bool{}, map[string]bool{}
+	// Deletions come first, and write only a marker. Once the marker exists, any later controller completes the deletion. The
+	// topic's own znodes stay until its replicas are gone; see deletedTopic.
 	for _, topic := range delta.TopicsDeleted {
 		deleted[topic.Name] = true
 		t.create(deleteTopicsPath+"/"+topic.Name, nil)

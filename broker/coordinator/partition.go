@@ -13,9 +13,9 @@ import (
 type partitionStatus int8
 
 const (
-	loading partitionStatus = iota
-	active
-	resigned
+	loading  partitionStatus = iota // requests get COORDINATOR_LOAD_IN_PROGRESS
+	active                          // the machine handles events
+	resigned                        // final; requests get NOT_COORDINATOR
 )
 
 // Partition is a partition of the internal topic that this broker leads. It consists of a machine behind a lock, and
@@ -34,15 +34,18 @@ type Partition[M Machine[W], W Write] struct {
 	status     partitionStatus
 	machine    M     // Invariant: while active, all records that it was loaded from are replicated
 	hasMachine bool  // set once the log has been read, even before it is replicated; see Inspect
-	deferred   []any // events that arrived while loading and must not be lost
+	deferred   []any // events that arrived while loading and must not be lost. Invariant: empty unless loading
 
-	queue     []W // writes that are not appended yet
-	inFlight  []W // writes in the batch that is being appended
-	appending bool
+	// Invariant: queue and inFlight are empty unless the status is active. The writes in inFlight are older than those in
+	// queue.
+	queue     []W  // writes that are not appended yet
+	inFlight  []W  // writes in the batch that is being appended
+	appending bool // Invariant: at most one append is under way, so outcomes arrive in the order of the writes
 	effects   []func()
 	replies   []func()
 	working   bool // Invariant: one goroutine at a time works on the queues, see drainQueues
 
+	// These belong to the append that is under way, which uses them without mu.
 	builder protocol.BatchBuilder // encodes the records of the current append into the field batch
 	batch   []byte
 }
@@ -259,6 +262,7 @@ func (p *Partition[M, W]) onAppended(offset int64, err error) {
 		p.mu.Unlock()
 		return
 	}
+	// The writes of one batch share its outcome. Their records are consecutive, which gives the offset of each write.
 	reload, records := false, 0
 	transactional := p.inFlight[0].Transaction() != nil
 	for _, w := range p.inFlight {
@@ -271,6 +275,7 @@ func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	clear(p.inFlight)
 	p.inFlight = p.inFlight[:0]
 	if reload {
+		// The queued writes were decided on state that differs from the log, so they must not be appended.
 		p.replies = append(p.replies, p.failLocked(err)...)
 		p.forgetLocked(loading)
 	}
@@ -314,6 +319,8 @@ func (p *Partition[M, W]) forgetLocked(next partitionStatus) {
 }
 
 // resign shuts the partition down and fails its waiting requests, because this broker no longer leads it.
+// The writes fail before Machine.Unload is called, because Unload must be the machine's last call. The replies run after mu
+// is released, so that they may call the coordinator again.
 func (p *Partition[M, W]) resign() {
 	p.cancel()
 	var replies []func()

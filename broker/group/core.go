@@ -16,6 +16,9 @@ type eventTime struct {
 // core holds the groups of one partition of __consumer_offsets. It makes decisions but has no side effects: step takes an
 // event and returns the actions that the shell (the code around the core, see shard) must carry out. The core has no
 // goroutine, clock or I/O. Apart from events, its only input is the randomness for member ids.
+//
+// The two kinds of state change in opposite orders. Membership changes in memory first, and answers that carry an assignment
+// wait for the write (see savedState). A committed offset takes effect only after its write has succeeded.
 type core struct {
 	cfg      *Config
 	memberID func() protocol.UUID

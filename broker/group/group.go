@@ -10,6 +10,18 @@ import (
 )
 
 // state is the rebalance state of a classic group.
+//
+//	from                 to                   when
+//	Empty                PreparingRebalance   the first member joins
+//	PreparingRebalance   CompletingRebalance  all members have joined, or the join deadline has passed
+//	PreparingRebalance   Empty                the join phase ends without members
+//	CompletingRebalance  Stable               the leader's assignment is replicated
+//	CompletingRebalance  PreparingRebalance   the membership changes, or the assignment cannot be written
+//	Stable               PreparingRebalance   the membership changes, or a member asks for a rebalance
+//
+// Both ways out of PreparingRebalance raise the generation. The group's record is written with the assignment, when a static
+// member is replaced and when the group becomes Empty, but not when a rebalance begins. The next coordinator therefore
+// resumes from the last recorded generation, and members of a later one must join again.
 type state int8
 
 const (
@@ -76,7 +88,7 @@ type member struct {
 	formerEpoch        int32 // the member's epoch when its consumer group became classic, or 0; see group.isGeneration
 
 	join *joinWaiter // counted in group.awaitingJoin
-	sync *syncWaiter
+	sync *syncWaiter // Invariant: nil unless the group is in stateCompletingRebalance
 
 	deadlineMs int64 // end of the session; see sessionDeadline
 }
@@ -152,8 +164,10 @@ type group struct {
 	protocolType     string
 	protocol         string
 	hasProtocol      bool
-	leaderID         string // empty without members
+	leaderID         string // Invariant: a member's id, or empty if there are no members
 
+	// Invariant: between events, byID has exactly the members, static has exactly the static ones, and no id is in both
+	// byID and pending. The three counts equal what a walk over the members would give.
 	members       []*member // in the order they joined
 	byID          map[string]*member
 	static        map[string]*member // by instance id
@@ -162,6 +176,8 @@ type group struct {
 	awaitingJoin  int                // number of members with an unanswered JoinGroup
 	pendingSyncs  int                // number of members with pendingSync set
 
+	// Invariant: a classic group never waits without a deadline. joinDeadlineMs is set exactly in statePreparingRebalance,
+	// and syncDeadlineMs is set while pendingSyncs is above 0.
 	joinDeadlineMs   int64 // end of statePreparingRebalance
 	initialJoin      bool  // joinDeadlineMs is the initial rebalance delay (KIP-134), which new members extend
 	newMemberAdded   bool

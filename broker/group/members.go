@@ -97,6 +97,14 @@ func (g *group) modernState() newerGroup {
 }
 
 // memberState says how far a member is on the way to its target.
+//
+//	memberStable, memberWaits → memberMustRevoke           the member has units that are not in its target
+//	memberMustRevoke          → memberStable, memberWaits  the member reports that it has given them up
+//	memberStable              → memberWaits                the target has a unit that is not free yet
+//	memberWaits               → memberStable               all units of the target are free, or assigned to the member
+//
+// memberTable.reconcile makes these transitions. A member that stays in memberMustRevoke for longer than its rebalance timeout
+// is removed, which frees its units.
 type memberState int8
 
 // The values are those that Apache Kafka stores in its records.
@@ -308,12 +316,15 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 	} else if a.state == memberStable && a.epoch == r.epoch && a.assigned.equal(a.target) {
 		return false
 	}
+	// The member has no revocation outstanding. If it must give up further units, it keeps its epoch and remains their
+	// owner in r.owners, so that it can still commit their offsets and no other member gets them.
 	keep, revoke := a.assigned.split(a.target)
 	before := *a
 	if !revoke.isEmpty() {
 		a.state, a.assigned, a.revoking = memberMustRevoke, keep, revoke
 		return true
 	}
+	// Everything that the member has is in its target. It now takes the free units of the target and enters the group epoch.
 	waits := a.target.give(keep, func(u U, exclusive bool) bool {
 		if owner, taken := r.owners[u]; exclusive && taken && owner != m || mayHave != nil && !mayHave(u) {
 			return false

@@ -22,6 +22,8 @@ func (c *core) maybeRebalance(g *group) {
 	}
 }
 
+// prepareRebalance begins the join phase. Members that wait for an assignment get REBALANCE_IN_PROGRESS now; the others
+// learn of the rebalance from their next heartbeat.
 func (c *core) prepareRebalance(g *group) {
 	if g.state == stateCompletingRebalance {
 		c.failSyncs(g, protocol.ErrRebalanceInProgress)
@@ -84,6 +86,8 @@ func (c *core) completeJoin(g *group) {
 		g.joinDeadlineMs = c.now.monotonicMs + max(g.rebalanceTimeoutMs(), 1)
 		return
 	}
+	// The members of the new generation are final, and if there are any, the leader has a JoinGroup waiting. From here on,
+	// requests with the old generation are refused.
 	g.generation++
 	g.clearPendingSyncs()
 	if len(g.members) == 0 {
@@ -95,6 +99,8 @@ func (c *core) completeJoin(g *group) {
 		c.writeGroup(g, nil, func(*core, protocol.ErrorCode) {})
 		return
 	}
+	// The JoinGroups are answered without a write, because they give no member a partition. Only the assignment must be
+	// replicated first; see storeAssignment.
 	g.protocol, g.hasProtocol = g.selectProtocol(), true
 	g.subscribed, g.subscribedKnown = g.subscribedTopics()
 	c.setState(g, stateCompletingRebalance)

@@ -50,6 +50,8 @@ func (c *core) answerSync(m *member, r syncResult) bool {
 	return true
 }
 
+// sync handles SyncGroup. While a classic group is in stateCompletingRebalance, the request waits until the leader's
+// assignment is replicated. In stateStable it gets the assignment that the group already has.
 func (c *core) sync(e syncEvent) {
 	req := e.req
 	answer := func(r syncResult) { c.reply(func() { e.done(r.response(req.Version)) }) }
@@ -87,6 +89,7 @@ func (c *core) sync(e syncEvent) {
 		answer(syncResult{code: code})
 		return
 	}
+	// The member belongs to the current generation, and the group is in stateCompletingRebalance or stateStable.
 	g.clearPendingSync(m)
 	if g.state == stateStable {
 		c.extendSession(m)
@@ -140,6 +143,7 @@ func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroup
 			c.prepareRebalanceAfter(g, code)
 			return
 		}
+		// The assignment is replicated and its generation is still the current one. Only now may members see it.
 		c.stats.RebalancesCompleted++
 		for _, m := range g.members {
 			m.assignment = assigned[m.id]

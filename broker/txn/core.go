@@ -51,6 +51,8 @@ func newIDState(producerID int64) idState {
 // transaction is open, which only gives them a new epoch.
 type transaction struct {
 	id string
+	// Invariant: once the first record is written, idState is the content of a replicated record. A change is made on a copy,
+	// which core.write installs when its record is replicated.
 	idState
 
 	// Invariant: while the field writing is true, a record of this id is being written and no other state change may start.
@@ -58,6 +60,8 @@ type transaction struct {
 	writing  bool
 	deferred []deferredAdd
 
+	// Invariant: unmarked is empty unless the state is a Prepare state. The Complete record is written only when it is
+	// empty. These fields are not stored, so the next coordinator sends all markers again.
 	decision int64        // identifies the current commit or abort, so that results of older markers are ignored
 	unmarked partitionSet // partitions of a prepared transaction whose marker is not written yet
 	failed   partitionSet // the subset of the field unmarked whose marker failed and will be sent again

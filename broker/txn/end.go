@@ -59,12 +59,14 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 	// using that epoch.
 	isNext := isCurrent || t.nextProducerID != noID && e.producerID == t.nextProducerID && e.producerEpoch == 0
 	switch {
+	// The producer already ends its next transaction, while the markers of this one are outstanding.
 	case t.state.isPrepared() && isNext:
 		answer(refused(protocol.ErrConcurrentTransactions))
 	case e.producerID != t.producerID && !(isRepeated && t.state.isCompleted()):
 		answer(refused(protocol.ErrInvalidProducerIDMapping))
 	case t.state == Ongoing && isCurrent:
 		c.prepareEnd(t, e, answer)
+		// The request is a retry. It succeeds only when the markers are written, and only if it asks for the same outcome.
 	case t.state.isPrepared() && isRepeated:
 		answer(refused(protocol.ErrConcurrentTransactions))
 	case t.state.isCompleted() && isRepeated:
@@ -144,6 +146,7 @@ func (c *core) prepareEnd(t *transaction, e *endEvent, answer func(producerResul
 	})
 }
 
+// raiseEpoch raises the epoch by one, up to lastEpoch+1, which only markers use.
 func (m *idState) raiseEpoch() {
 	if m.epoch <= lastEpoch {
 		m.epoch++
@@ -165,6 +168,9 @@ func (c *core) fenceProducer(t *transaction, byOwner bool, then func(protocol.Er
 }
 
 // writeDecision writes a decision and, when it is replicated, sends the markers.
+//
+// The order matters. A marker cannot be taken back, and the next coordinator may lack an unreplicated decision. It would see
+// an Ongoing transaction and could abort it, although some partitions already have a commit marker.
 func (c *core) writeDecision(t *transaction, next idState, then func(protocol.ErrorCode)) {
 	c.write(t, next, func(code protocol.ErrorCode) {
 		then(code)
@@ -192,6 +198,8 @@ func (c *core) send(t *transaction, to partitionSet) {
 	}})
 }
 
+// onMarkersWritten records the outcome of one marker. It ignores an outcome that belongs to an earlier decision or arrives
+// twice. A failed marker is retried without limit, because the decision is final.
 func (c *core) onMarkersWritten(e markedEvent) {
 	t := c.transactions[e.id]
 	if t == nil || t.decision != e.decision || !t.state.isPrepared() || !t.unmarked.has(e.partition) {

@@ -42,6 +42,8 @@ func (c *core) initProducerID(e initEvent) {
 		t = &transaction{id: e.id, idState: newIDState(e.fresh)}
 		c.transactions[e.id] = t
 	}
+	// A request that carries a producer id comes from a running producer that wants a new epoch (KIP-360). A request without
+	// one comes from a new producer, which replaces the current one.
 	isOwner := e.producerID != noID
 	switch {
 	case t.writing || t.state.isPrepared():

@@ -3,6 +3,8 @@ package txn
 import "fmt"
 
 // State is the state of a transactional id. The values are those of Kafka's records.
+// The type transaction describes the transitions. This coordinator never enters Dead or PrepareEpochFence; they exist
+// because Apache Kafka defines them.
 type State int8
 
 // The states. In Ongoing the transaction is open. In a Prepare state its outcome is final. In a Complete state all its

@@ -164,6 +164,7 @@ func (s *Store) becomeController() {
 		s.finishStart(err)
 		return
 	}
+	// The barrier has passed, so the image holds every entry that an earlier controller has committed.
 	image := s.Image()
 	if image.ClusterID() != "" {
 		if err := s.checkClusterID(image); err != nil {
@@ -193,6 +194,7 @@ func (s *Store) becomeController() {
 		}
 		return
 	}
+	// The new epoch is committed and applied. No entry that was decided in an earlier epoch can take effect any more.
 	s.leading = true
 	s.controller.Activate(s.Image())
 	if !lastContact.IsZero() {
@@ -262,6 +264,8 @@ func (s *Store) decideBatch(first *request) {
 			more = false
 		}
 	}
+	// Each command has a tentative result. If the proposal fails, all of them fail, even those without records: their
+	// results may depend on the records of earlier commands in the batch.
 	var err error
 	var version uint64
 	if b.count > 0 {
@@ -270,6 +274,8 @@ func (s *Store) decideBatch(first *request) {
 		}
 	}
 	s.keepScratch(b.encoded)
+	// The entry is applied on this node, or has failed. Commands that wait for the other brokers do so in another goroutine,
+	// so that a slow broker does not delay the next batch.
 	var waiting []*request
 	for _, r := range b.decided {
 		if err != nil {

@@ -32,7 +32,7 @@ type Network interface {
 }
 
 // Every connection begins with a hello message and its answer. After that Raft uses it, or it carries remote procedure
-// calls, or it is parked: kept idle for later use (see parked.go).
+// calls, or it is parked: kept idle for later use (see parked_conns.go).
 const (
 	linkVersion = 1
 

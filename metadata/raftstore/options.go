@@ -52,7 +52,7 @@ type Options struct {
 	// Network connects this node with others. nil means that there are none.
 	Network Network
 	// Address is the host and port at which other nodes reach this one through Network. It is empty for a node that does
-	// not vote and accepts no connections; parked.go says how others reach it.
+	// not vote and accepts no connections; parked_conns.go says how others reach it.
 	Address string
 	// Voters are the nodes that keep the metadata, including this node if it is one of them. The list applies only until
 	// this node has joined a cluster; after that, the log defines the voters.

@@ -17,13 +17,19 @@ import (
 
 // stateMachine is the replicated state machine. It holds the image, and the last proposal of each node that was applied. Raft
 // calls its methods from one goroutine.
+//
+// Invariant: the image depends only on the committed entries, so all nodes have the same image at the same version. The
+// version is the Raft index of the last entry that took effect. For this reason a committed entry that cannot be applied
+// stops the machine for good: a node that skipped it would serve other metadata than the rest.
 type stateMachine struct {
 	publisher *metadata.Publisher
 	logger    *slog.Logger
 	origin    atomic.Pointer[Position] // see Store.Origin
 
 	// Used only by Raft's goroutine.
-	image    *metadata.Image // the newest image, which is published or about to be
+	image *metadata.Image // the newest image, which is published or about to be
+	// requests has the last applied proposal of each node, by which a duplicate is recognized. Snapshots include it, so
+	// that a node that starts from a snapshot skips the same entries as the others.
 	requests map[int32]requestID
 
 	mu      sync.Mutex
@@ -90,6 +96,8 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
+// publish makes image the current one. It wakes the waiters afterwards, so that each of them finds the version that it has
+// waited for.
 func (m *stateMachine) publish(delta *metadata.Delta, image *metadata.Image) {
 	m.image = image
 	m.publisher.Publish(delta, image)

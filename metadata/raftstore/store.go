@@ -26,6 +26,15 @@ import (
 )
 
 // Store is metadata.Store on a Raft log.
+//
+// As a controller, a store is in one of three states:
+//
+//   - It follows. The deciding goroutine refuses commands with NOT_CONTROLLER.
+//   - It takes over. Raft has made it the leader, and becomeController waits until all earlier entries are applied and a
+//     new controller epoch is committed. Commands stay in the queue.
+//   - It leads. It decides commands until Raft reports a change of leader, or a proposal fails for lack of leadership.
+//
+// In every state the image changes only through the state machine, so it holds only committed entries.
 type Store struct {
 	// Constant after Open.
 	opts    Options
@@ -66,9 +75,11 @@ type Store struct {
 	// Used only by the deciding goroutine.
 	controller *controller.Controller
 	request    requestID // id of this node's last proposal
-	leading    bool
-	scratch    []byte
-	answering  sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
+	// Invariant: leading is true only after this node has committed its own controller epoch. It may stay true for a moment
+	// after Raft has elected another leader; Raft or the state machine then rejects what this node proposes.
+	leading   bool
+	scratch   []byte
+	answering sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
 }
 
 var _ metadata.Store = (*Store)(nil)
@@ -154,6 +165,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 			s.meta.Close()
 		}
 	}()
+	// The log is open. It is checked before Raft starts, because Raft would vote and replicate with whatever it finds.
 	named, err := s.readDirectoryID()
 	if err != nil {
 		return err
@@ -186,6 +198,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	// The node has Raft state, has just founded a cluster, or waits to be added to one.
 	s.raft, err = newRaft(config, s.machine, watchedLog{s.log, s.meta, s.fail}, &watchedStable{StableStore: s.log, failed: s.fail}, snapshots, s.transport)
 	if err != nil {
 		return err
