@@ -50,6 +50,9 @@ type Options struct {
 	// ProtectedTopics are the topics whose content the broker trusts. A change of one needs an ACL with its literal name.
 	// ACLs for * or for a prefix, and AllowEveryoneIfNoACLFound, are not enough. Apache Kafka has no such topics.
 	ProtectedTopics []string
+	// BrokersProveSecret is true if brokers are known by the cluster secret. An ACL for ClusterAction then opens none of the
+	// ProtectedTopics.
+	BrokersProveSecret bool
 }
 
 // StandardAuthorizer decides from ACLs as Apache's org.apache.kafka.metadata.authorizer.

@@ -1,23 +1,29 @@
 package acl
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // changesTopic is the set of operations that change a topic or its records, as a bit field.
 const changesTopic = 1<<Write | 1<<Create | 1<<Delete | 1<<Alter | 1<<AlterConfigs
 
-// Protects reports whether a topic is one of [Options.ProtectedTopics].
+// Protects reports whether a topic is one of [Options.ProtectedTopics], or collides with one. Kafka allows only one of two
+// topics whose names differ only in dots and underscores, so a topic .schemas would prevent the creation of _schemas.
 func (a *StandardAuthorizer) Protects(topic string) bool {
-	return slices.Contains(a.opts.ProtectedTopics, topic)
+	return slices.ContainsFunc(a.opts.ProtectedTopics, func(protected string) bool {
+		return len(protected) == len(topic) && strings.ReplaceAll(protected, ".", "_") == strings.ReplaceAll(topic, ".", "_")
+	})
 }
 
 // needsNamingACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
 // topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
-// broker, and brokers write these topics through each other.
+// broker, and brokers write these topics through each other. With Options.BrokersProveSecret no ACL makes a broker.
 func (a *StandardAuthorizer) needsNamingACL(s *Snapshot, q Action) bool {
 	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
 		return false
 	}
-	if q.Operation == Write && !a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()).Refused() {
+	if q.Operation == Write && !a.opts.BrokersProveSecret && !a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()).Refused() {
 		return false
 	}
 	return !slices.ContainsFunc(s.Covering(q.Resource), func(b *Binding) bool {

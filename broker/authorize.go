@@ -23,7 +23,7 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 		return nil, fmt.Errorf("barnabas.acl.principal.groups: %w", err)
 	}
 	return acl.NewStandardAuthorizer(acl.Options{SuperUsers: users, AllowEveryoneIfNoACLFound: c.AllowEveryoneIfNoACLFound,
-		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics}), nil
+		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
 }
 
 // applyToSecurity applies changes of ACLs, quotas and delegation tokens.

@@ -33,12 +33,10 @@ func (l nodeListener) CertificatePrincipal(tls.ConnectionState) (auth.Principal,
 // ExplainHandshake adds a hint to a TLS handshake error if the cluster secret is the cause.
 func (l nodeListener) ExplainHandshake(err error) error { return l.secret.Explain(err) }
 
-// readSecret reads the cluster's secret. It is used only if the inter-broker listener is PLAINTEXT, because the other
-// protocols authenticate brokers themselves.
+// readSecret reads the cluster's secret, if brokers use it to authenticate each other.
 func (b *Broker) readSecret() (err error) {
 	c := b.opts.Config.Broker()
-	l := c.Listeners.InterBroker()
-	if c.Metadata.Secret == "" || l == nil || l.Protocol != config.Plaintext {
+	if !c.Authorization.BrokersProveSecret {
 		return nil
 	}
 	b.secret, err = interbroker.ClusterSecret(c)

@@ -2,6 +2,8 @@ package broker_test
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -9,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // startWithWideACLs starts a broker whose clients may do everything with all topics, and create and delete on the cluster.
@@ -53,6 +56,60 @@ func TestSchemasTopicIsProtectedOnlyWithOurRegistry(t *testing.T) {
 		_, client := startWithWideACLs(t, "barnabas.http.listeners="+listeners)
 		if err := creates(t, client, "_schemas"); !errors.Is(err, want) {
 			t.Errorf("with the HTTP listeners %q: %v", listeners, err)
+		}
+	}
+}
+
+// Kafka allows only one of two topics whose names differ only in dots and underscores.
+func TestNameThatCollidesWithProtectedTopicIsProtected(t *testing.T) {
+	_, client := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	if err := creates(t, client, ".schemas"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("CreateTopics: %v", err)
+	}
+}
+
+func TestMetadataDoesNotCreateProtectedTopic(t *testing.T) {
+	b, _ := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = true
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("_schemas")}}
+	resp := dial(t, b).call(req).(*kmsg.MetadataResponse)
+	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("Metadata: %v", err)
+	}
+}
+
+func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
+	b, _ := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	allowAnonymous(t, b.Store(), acl.GroupResource, "app", acl.All)
+	createTopic(t, b, "words")
+	w := dial(t, b)
+	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
+	find.CoordinatorKey = "app"
+	w.call(find)
+	for {
+		resp := w.call(joinStreams("app", "words", "_schemas")).(*kmsg.StreamsGroupHeartbeatResponse)
+		err := kerr.ErrorForCode(resp.ErrorCode)
+		if kerr.IsRetriable(err) { // the coordinator is loading
+			continue
+		}
+		if err != nil || b.Store().Image().Topic("_schemas") != nil {
+			t.Errorf("the heartbeat has failed or has created the topic: %v", err)
+		}
+		if status := fmt.Sprint(resp.Status); !strings.Contains(status, "Unauthorized to CREATE on topic _schemas") {
+			t.Errorf("the status is %s", status)
+		}
+		return
+	}
+}
+
+// With a cluster secret no ACL gives ClusterAction, so a client with such an ACL is no broker.
+func TestClusterActionOpensAuditTopicOnlyWithoutClusterSecret(t *testing.T) {
+	for secret, want := range map[string]error{"": nil, strings.Repeat("s", 32): kerr.TopicAuthorizationFailed} {
+		b, client := startWithWideACLs(t, "barnabas.audit.topic=audit", "barnabas.cluster.secret="+secret)
+		allowAnonymous(t, b.Store(), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr(); !errors.Is(err, want) {
+			t.Errorf("with the secret %q: %v", secret, err)
 		}
 	}
 }

@@ -83,6 +83,9 @@ type Authorization struct {
 	DryRun                    bool     `key:"barnabas.acl.dry.run"`
 	PrincipalGroups           string   `key:"barnabas.acl.principal.groups"`
 	ProtectedTopics           []string // see the function ProtectedTopics
+	// BrokersProveSecret is true if barnabas.cluster.secret is set and the inter-broker listener is PLAINTEXT. The other
+	// protocols authenticate brokers themselves.
+	BrokersProveSecret bool
 }
 
 // Network has the settings for accepting, reading and limiting connections.

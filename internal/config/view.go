@@ -25,6 +25,9 @@ func (c *Config) buildView(before *Broker) *Broker {
 	b.TrustedProxies = c.trustedProxies(func(string, string, ...any) {})
 	b.SubjectTopics = c.subjectTopics(func(string, string, ...any) {})
 	b.Authorization.ProtectedTopics = ProtectedTopics(func(key string) string { v, _ := c.Value(key); return v })
+	if l := b.Listeners.InterBroker(); l != nil {
+		b.Authorization.BrokersProveSecret = b.Metadata.Secret != "" && l.Protocol == Plaintext
+	}
 	if b.MetadataLogDir == "" && len(b.LogDirs) > 0 {
 		b.MetadataLogDir = b.LogDirs[0]
 	}

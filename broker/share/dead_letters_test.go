@@ -1,0 +1,25 @@
+package share
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+// The context has no metadata: the name is refused before the topic is looked up or created.
+func TestProtectedTopicIsNoDeadLetterQueue(t *testing.T) {
+	c, err := config.Load(config.Options{DefaultDataDir: "/data"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &Handlers{Context: &request.Context{
+		Config: func() *config.Config { return c },
+		ACLs:   acl.NewStandardAuthorizer(acl.Options{ProtectedTopics: []string{"dlq.audit"}}),
+	}}
+	if _, err := h.deadLetterQueue(t.Context(), "dlq.audit"); err == nil || !strings.Contains(err.Error(), "its own data") {
+		t.Errorf("the error is %v", err)
+	}
+}
