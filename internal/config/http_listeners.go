@@ -102,8 +102,10 @@ func (c *Config) loginListener(http Listener, hasMechanism func(Listener) bool) 
 func (c *Config) isNarrowerThan(kafka, http Listener) bool {
 	hasOther := slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && !l.InterBroker })
 	isForBrokers := kafka.InterBroker && hasOther
-	isLocal := isLoopback(kafka.Host) && !isLoopback(http.Host)
-	needsCertificate := c.RequiresCertificate(kafka) && !c.RequiresCertificate(http)
+	// Behind a proxy, the address and the certificate that the HTTP listener asks for restrict only the proxy.
+	isProxied := len(c.broker.TrustedProxies) > 0
+	isLocal := isLoopback(kafka.Host) && (isProxied || !isLoopback(http.Host))
+	needsCertificate := c.RequiresCertificate(kafka) && (isProxied || !c.RequiresCertificate(http))
 	return isForBrokers || isLocal || needsCertificate
 }
 

@@ -17,6 +17,7 @@ func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 	const (
 		local       = "listeners=BROKERS://:9091,CLIENTS://127.0.0.1:9092"
 		certificate = "listener.name.clients.ssl.client.auth=required"
+		proxy       = "barnabas.http.trusted.proxies=127.0.0.1"
 	)
 	for _, tt := range []struct {
 		settings          []string
@@ -30,6 +31,9 @@ func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 		{[]string{local, "barnabas.console.listener=HTTP://localhost:9645"}, "CLIENTS", "CLIENTS"},
 		{[]string{certificate}, "", ""},
 		{[]string{certificate, "listener.name.console.ssl.client.auth=required"}, "CLIENTS", "CLIENTS"},
+		{[]string{proxy}, "CLIENTS", "CLIENTS"},
+		{[]string{proxy, local, "barnabas.console.listener=HTTP://localhost:9645"}, "", ""},
+		{[]string{proxy, certificate, "listener.name.console.ssl.client.auth=required"}, "", ""},
 		{[]string{"barnabas.http.login.listener=brokers"}, "BROKERS", "BROKERS"},
 	} {
 		c, err := loadTwoListeners(tt.settings)
