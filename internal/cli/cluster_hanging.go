@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/hanging"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -73,6 +74,11 @@ func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) err
 	found, err := a.findHanging(ctx, candidates)
 	if err != nil {
 		return err
+	}
+	if o.execute && slices.ContainsFunc(found, func(f hanging.Found) bool { return f.TransactionalID == "" }) {
+		if err := a.checkNoHiddenIDs(ctx); err != nil {
+			return err
+		}
 	}
 	rows := []hangingRow{}
 	var errs []error
@@ -149,12 +155,57 @@ func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open 
 	return open, nil
 }
 
+const cannotCheckTransactions = "cannot check the transactions with their coordinators"
+
+func hiddenIDsFailure() error {
+	return &failure{what: cannotCheckTransactions, why: "this user may not describe all transactional ids",
+		do: "Allow Describe on the transactional id '*', and deny it on none."}
+}
+
+// checkNoHiddenIDs returns an error if the ACLs hide a transactional id from this user. A live transaction with such an id
+// would seem to have no coordinator. [hanging.Find] tries only ids that it makes up, so this tries one id for each ACL.
+func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
+	filter := acl.Everything
+	filter.ResourceType = acl.TransactionalIDResource
+	bindings, err := a.describeACLs(ctx, &filter)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil
+	}
+	if err != nil || len(bindings) == 0 {
+		return err
+	}
+	var ids []string
+	for _, b := range bindings {
+		id := b.ResourceName
+		if b.PatternType == acl.Prefixed {
+			id += "barnabas-probe" // the prefix itself may have a literal ACL too
+		}
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	m, err := a.BrokerMetadata(ctx)
+	if err != nil || len(m.Brokers) == 0 {
+		return &failure{what: cannotCheckTransactions, why: "the brokers are not known", err: err}
+	}
+	// Any broker will do, because it checks the right before it looks for the coordinator.
+	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
+	resp, err := a.broker(int(m.Brokers[0].NodeID)).RetriableRequest(ctx, req)
+	if err != nil {
+		return wrapFailure(err, cannotCheckTransactions)
+	}
+	for _, d := range resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
+		if d.ErrorCode == kerr.TransactionalIDAuthorizationFailed.Code {
+			return hiddenIDsFailure()
+		}
+	}
+	return nil
+}
+
 // findHanging asks the coordinators which of the candidates hang.
 func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transaction) ([]hanging.Found, error) {
 	if len(candidates) == 0 {
 		return nil, nil
 	}
-	const what = "cannot check the transactions with their coordinators"
 	set := kadm.TopicsSet{}
 	for _, t := range candidates {
 		set.Add(t.Topic, t.Partition)
@@ -167,20 +218,20 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	}
 	m, err := a.Metadata(ctx, metadata.TransactionStateTopic)
 	if err != nil {
-		return nil, wrapFailure(err, what)
+		return nil, wrapFailure(err, cannotCheckTransactions)
 	}
 	states := m.Topics[metadata.TransactionStateTopic]
 	if states.Err != nil && !errors.Is(states.Err, kerr.UnknownTopicOrPartition) { // without the topic there is no coordinator
-		return nil, wrapFailure(states.Err, what)
+		return nil, wrapFailure(states.Err, cannotCheckTransactions)
 	}
 	for _, p := range states.Partitions.Sorted() {
 		c.Coordinators = append(c.Coordinators, p.Leader)
 	}
 	found, err := hanging.Find(ctx, c, candidates)
 	if errors.Is(err, protocol.ErrTransactionalIDAuthorizationFailed) {
-		return nil, &failure{what: what, why: "this user may not describe all transactional ids", do: "Allow Describe on the transactional id '*'."}
+		return nil, hiddenIDsFailure()
 	} else if err != nil {
-		return nil, wrapFailure(err, what)
+		return nil, wrapFailure(err, cannotCheckTransactions)
 	}
 	return found, nil
 }
