@@ -2,12 +2,13 @@ package console_test
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -90,26 +92,35 @@ func TestNewPasswordEndsSessions(t *testing.T) {
 	logIn(t, b, "dora", "fifth")
 }
 
-// Some logins are in progress at the moment of the deletion.
+// funcSink is an audit sink that calls a function for each line.
+type funcSink func(line []byte) error
+
+func (f funcSink) Write(line []byte, done func(error)) { done(f(line)) }
+func (funcSink) Close() error                          { return nil }
+
+// A login is recorded after the check of its password and before its session begins. The user is deleted at that moment.
 func TestSessionEndsWhenUserIsDeleted(t *testing.T) {
 	b := brokertest.Start(t, secured("sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "barnabas.scram.users=SCRAM-SHA-256=[name=dora,password=fourth]",
 		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
-	people := []*person{logIn(t, b, "dora", "fourth")}
-	var logins sync.WaitGroup
-	for range 7 {
-		p := visitor(t, b)
-		p.get("/login")
-		people = append(people, p)
+	var logins atomic.Int32
+	deleteAtSecondLogin := funcSink(func(line []byte) error {
+		var e audit.Event
+		if err := json.Unmarshal(line, &e); err != nil || e.Mechanism != "form" || logins.Add(1) != 2 {
+			return err
+		}
+		_, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA256}}, nil)
+		return err
+	})
+	b.Broker().Audit = audit.New(audit.Options{Sinks: []audit.Sink{deleteAtSecondLogin}, FailClosed: true})
+
+	early, late := logIn(t, b, "dora", "fourth"), visitor(t, b)
+	late.get("/login")
+	before := late.cookie()
+	late.post("/login", "user", "dora", "password", "fourth")
+	if late.cookie() == before {
+		t.Fatal("the second login has begun no session")
 	}
-	for _, p := range people[1:] {
-		logins.Go(func() { p.post("/login", "user", "dora", "password", "fourth") })
-	}
-	results, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA256}}, nil)
-	logins.Wait()
-	if err != nil || results[0].Err != nil {
-		t.Fatal(err, results)
-	}
-	for _, p := range people {
+	for _, p := range []*person{early, late} {
 		p.get("/")
 		p.wants("a deleted user", http.StatusUnauthorized)
 	}
