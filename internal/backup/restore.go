@@ -83,6 +83,9 @@ func topicsToRestore(m *Manifest, options RestoreOptions) ([]Topic, error) {
 	if options.As != "" && (len(options.Topics) == 0 || len(topics) != 1) {
 		return nil, &Error{What: "cannot restore as " + options.As, Why: "that needs the name of exactly one topic"}
 	}
+	if metadata.IsInternal(options.As) || options.As == metadata.SchemasTopic {
+		return nil, &Error{What: "cannot restore as " + options.As, Why: "the cluster manages the topic of that name"}
+	}
 	return topics, nil
 }
 

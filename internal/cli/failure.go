@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"strings"
 
@@ -80,6 +81,9 @@ func (e *env) explainError(err error) *failure {
 }
 
 func (e *env) isUnreachable(err error) bool {
+	if errors.As(err, new(*fs.PathError)) {
+		return false // its error number would pass for a net.Error
+	}
 	var network net.Error
 	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -19,6 +19,9 @@ func TestRestoreUnderAnotherNameLeavesNewRecordsAlone(t *testing.T) {
 	o.run(0, "topic", "delete", "orders")
 	o.run(0, "produce", "orders", "late")
 	o.expect("under another name with --as", o.run(1, "restore", dir, "orders", "--execute"))
+	o.expect("missing: no such file or directory", o.run(1, "restore", filepath.Join(dir, "missing")))
+	o.expect("the cluster manages", o.run(1, "restore", dir, "orders", "--as", "_schemas"))
+	o.expect("the cluster manages", o.run(1, "restore", dir, "orders", "--as", "__consumer_offsets"))
 	o.expect("exactly one topic", o.run(1, "restore", dir, "--as", "old"))
 	o.expect("restored 2 records; 1 new topic", o.run(0, "restore", dir, "orders", "--as", "old", "--execute"))
 	if old, recent := o.values("old"), o.values("orders"); old != "a\nb\n" || recent != "late\n" {
