@@ -257,7 +257,7 @@ func TestValidTokensAreAccepted(t *testing.T) {
 		"for several":               s.token("RS256", nil, goodClaims(map[string]any{"aud": []string{"x", "kafka"}})),
 		"without scope":             s.token("RS256", nil, goodClaims(map[string]any{"scope": nil})),
 		"with scopes in a list":     s.token("RS256", nil, goodClaims(map[string]any{"scope": []string{"a", "b c"}})),
-		"with unknown header names": s.token("RS256", map[string]any{"jku": "https://example.com/keys", "x5c": []string{"x"}}, goodClaims(nil)),
+		"with unknown header names": s.token("RS256", map[string]any{"jku": "https://example.com/keys", "x5c": []string{s.certificate(t)}}, goodClaims(nil)),
 	} {
 		if _, err := v.ValidateBearer(token); err != nil {
 			t.Errorf("%s: %v", name, err)

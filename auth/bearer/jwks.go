@@ -1,18 +1,19 @@
 package bearer
 
 import (
+	"bytes"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/elliptic"
 	"crypto/rsa"
+	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math/big"
+	"math"
 	"slices"
 	"strings"
+
+	"github.com/go-jose/go-jose/v4"
+	josejson "github.com/go-jose/go-jose/v4/json"
 )
 
 const (
@@ -35,14 +36,17 @@ type publicKey struct {
 
 // jwk is the JSON form of one key.
 type jwk struct {
-	Kind      string   `json:"kty"`
-	ID        string   `json:"kid"`
-	Use       *string  `json:"use"`
-	Uses      []string `json:"key_ops"`
-	Algorithm string   `json:"alg"`
-	N, E      string
-	Curve     string `json:"crv"`
-	X, Y      string
+	Kind         string   `json:"kty"`
+	ID           string   `json:"kid"`
+	Use          *string  `json:"use"`
+	Uses         []string `json:"key_ops"`
+	Algorithm    string   `json:"alg"`
+	Curve        string   `json:"crv"`
+	N            string   `json:"n"`
+	E            string   `json:"e"`
+	X            string   `json:"x"`
+	Y            string   `json:"y"`
+	Certificates []string `json:"x5c"`
 }
 
 // ParseKeySet reads a JWKS document. It skips keys that are not for signatures, keys of unknown
@@ -53,9 +57,9 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 		return nil, fmt.Errorf("the key set is too large: %d bytes", len(data))
 	}
 	var document struct {
-		Keys []json.RawMessage `json:"keys"`
+		Keys []josejson.RawMessage `json:"keys"`
 	}
-	if err := json.Unmarshal(data, &document); err != nil {
+	if err := josejson.Unmarshal(data, &document); err != nil {
 		return nil, errors.New("the key set is not JSON") // the JSON error would quote the document
 	}
 	if len(document.Keys) > keySetMaxKeys {
@@ -65,7 +69,7 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 	var bad error // the first error
 	for i, text := range document.Keys {
 		var k jwk
-		if err := json.Unmarshal(text, &k); err != nil {
+		if err := josejson.Unmarshal(text, &k); err != nil {
 			continue
 		}
 		if !k.verifies() {
@@ -94,84 +98,85 @@ func (k *jwk) verifies() bool {
 	return (k.Use == nil || *k.Use == "sig") && (k.Uses == nil || slices.Contains(k.Uses, "verify"))
 }
 
+// coordinateBytes is the size of a coordinate on each supported curve of type EC.
+var coordinateBytes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
+
 // public builds the public key. It returns nil for unsupported key types, which include symmetric keys.
+//
+// The library gets only the public numbers, bounded and in canonical form. Otherwise it would refuse keys that Apache Kafka
+// accepts: those with padding, with coordinates of another length, or with a thumbprint in another encoding.
 func (k *jwk) public() (crypto.PublicKey, error) {
-	switch {
+	members := map[string]string{"kty": k.Kind, "crv": k.Curve}
+	switch size := coordinateBytes[k.Curve]; {
 	case k.Kind == "RSA":
-		return k.rsa()
-	case k.Kind == "EC" && k.curve() != nil:
-		return k.ecdsa()
+		members["n"] = canonicalNumber(k.N, 0)
+		members["e"] = canonicalNumber(k.E, 0)
+	case k.Kind == "EC" && size > 0:
+		members["x"] = canonicalNumber(k.X, size)
+		members["y"] = canonicalNumber(k.Y, size)
 	case k.Kind == "OKP" && k.Curve == "Ed25519":
-		x, err := decodeNumber(k.X)
-		if err != nil || len(x) != ed25519.PublicKeySize {
-			return nil, errors.New("an Ed25519 key is malformed")
+		members["x"] = canonicalNumber(k.X, 0)
+	default:
+		return nil, nil
+	}
+	text, err := josejson.Marshal(members)
+	if err != nil {
+		return nil, err
+	}
+	var parsed jose.JSONWebKey
+	if parsed.UnmarshalJSON(text) != nil || !parsed.Valid() {
+		return nil, fmt.Errorf("an %s key is malformed", k.Kind)
+	}
+	if key, ok := parsed.Key.(*rsa.PublicKey); ok {
+		if err := checkRSAKey(key); err != nil {
+			return nil, err
 		}
-		return ed25519.PublicKey(x), nil
 	}
-	return nil, nil
+	if k.certifiesOtherKey(parsed.Key) {
+		return nil, errors.New("a key differs from the key in its certificate")
+	}
+	return parsed.Key, nil
 }
 
-func (k *jwk) rsa() (crypto.PublicKey, error) {
-	n, err := decodeNumber(k.N)
-	if err != nil {
-		return nil, err
+// canonicalNumber returns a number in base64 without padding, or "" if it is malformed or too long. If size is not 0, it
+// adds or removes leading zeros so that the number has that many bytes.
+func canonicalNumber(text string, size int) string {
+	b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))
+	if err != nil || len(b) == 0 || len(b) > rsaMaxBits/8+1 {
+		return ""
 	}
-	e, err := decodeNumber(k.E)
-	if err != nil {
-		return nil, err
+	if size > 0 {
+		if b = bytes.TrimLeft(b, "\x00"); len(b) > size {
+			return ""
+		}
+		b = append(make([]byte, size-len(b)), b...)
 	}
-	modulus, exponent := new(big.Int).SetBytes(n), new(big.Int).SetBytes(e)
-	if bits := modulus.BitLen(); bits < rsaMinBits || bits > rsaMaxBits {
-		return nil, fmt.Errorf("unsupported RSA key size: %d bits", bits)
-	}
-	if exponent.BitLen() > 31 || exponent.Int64() < 3 || exponent.Bit(0) == 0 {
-		return nil, errors.New("an RSA key has an invalid exponent")
-	}
-	return &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, nil
+	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-func (k *jwk) curve() elliptic.Curve {
-	switch k.Curve {
-	case "P-256":
-		return elliptic.P256()
-	case "P-384":
-		return elliptic.P384()
-	case "P-521":
-		return elliptic.P521()
+func checkRSAKey(key *rsa.PublicKey) error {
+	if bits := key.N.BitLen(); bits < rsaMinBits || bits > rsaMaxBits {
+		return fmt.Errorf("unsupported RSA key size: %d bits", bits)
+	}
+	if key.E < 3 || key.E > math.MaxInt32 || key.E%2 == 0 {
+		return errors.New("an RSA key has an invalid exponent")
 	}
 	return nil
 }
 
-func (k *jwk) ecdsa() (crypto.PublicKey, error) {
-	x, err := decodeNumber(k.X)
+// certifiesOtherKey reports whether the first certificate holds another key, which RFC 7517 §4.7 forbids. It ignores a
+// certificate that it cannot read, because Java reads more of them than Go, and the trust does not come from there.
+func (k *jwk) certifiesOtherKey(key crypto.PublicKey) bool {
+	if len(k.Certificates) == 0 {
+		return false
+	}
+	der, _ := base64.StdEncoding.DecodeString(k.Certificates[0])
+	certificate, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, err
+		return false
 	}
-	y, err := decodeNumber(k.Y)
-	if err != nil {
-		return nil, err
-	}
-	size := (k.curve().Params().BitSize + 7) / 8
-	if len(x) > size || len(y) > size {
-		return nil, errors.New("an EC key is malformed")
-	}
-	point := make([]byte, 1+2*size)
-	point[0] = 4
-	copy(point[1+size-len(x):], x)
-	copy(point[1+2*size-len(y):], y)
-	key, err := ecdsa.ParseUncompressedPublicKey(k.curve(), point)
-	if err != nil {
-		return nil, errors.New("an EC key is not on its curve")
-	}
-	return key, nil
-}
-
-func decodeNumber(s string) ([]byte, error) {
-	b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(s, "="))
-	if err != nil || len(b) == 0 || len(b) > rsaMaxBits/8+1 {
-		return nil, errors.New("a number is malformed")
-	}
-	return b, nil
+	certified, ok := certificate.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
+	return ok && !certified.Equal(key)
 }
 
 // maxCandidates limits how many keys are tried when verifying a token that has no key id.

@@ -1,117 +1,130 @@
 package bearer
 
 import (
-	"bytes"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/ed25519"
 	"crypto/rsa"
-	_ "crypto/sha256" // for crypto.Hash
-	_ "crypto/sha512" // for crypto.Hash
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math/big"
+	"maps"
+	"slices"
 	"strings"
+
+	"github.com/go-jose/go-jose/v4"
+	josejson "github.com/go-jose/go-jose/v4/json" // refuses duplicate members, and matches names by case
 )
 
-// tokenMaxBytes bounds a token.
-const tokenMaxBytes = 64 << 10
+const (
+	tokenMaxBytes = 64 << 10
+	// headerMaxBytes bounds the encoded header, which is decoded before the signature is verified. It has room for a chain
+	// of certificates.
+	headerMaxBytes = 16 << 10
+)
 
-// token is a JWS in compact form, taken apart and not verified.
+// algorithm is a signature algorithm, with the type of key that it needs.
+type algorithm struct {
+	kind  string // the key's kty
+	curve string // the key's crv, if it has one
+	hash  crypto.Hash
+}
+
+// algorithms is the allow-list. It lacks "none" and the symmetric algorithms, because any client could forge a token with
+// them: "none" needs no key, and the issuer's keys are public.
+var algorithms = map[string]algorithm{
+	"RS256": {"RSA", "", crypto.SHA256},
+	"RS384": {"RSA", "", crypto.SHA384},
+	"RS512": {"RSA", "", crypto.SHA512},
+	"PS256": {"RSA", "", crypto.SHA256},
+	"PS384": {"RSA", "", crypto.SHA384},
+	"PS512": {"RSA", "", crypto.SHA512},
+	"ES256": {"EC", "P-256", crypto.SHA256},
+	"ES384": {"EC", "P-384", crypto.SHA384},
+	"ES512": {"EC", "P-521", crypto.SHA512},
+	"EdDSA": {"OKP", "Ed25519", 0},
+}
+
+// Algorithms returns the names of the signature algorithms that a [Validator] accepts.
+func Algorithms() []string { return slices.Sorted(maps.Keys(algorithms)) }
+
+// algorithmError is the name of an algorithm that is not accepted.
+type algorithmError string
+
+func (e algorithmError) Error() string {
+	return fmt.Sprintf("algorithm %.20q is not accepted", string(e))
+}
+
+// token is a JWS whose signature is not verified yet. A key or a URL in its header (jwk, x5c, jku, x5u) is never used.
 type token struct {
 	algorithm string
 	keyID     string
-	signed    []byte // header "." payload, as received
-	signature []byte
-	claims    map[string]any
+	jws       *jose.JSONWebSignature
 }
 
-// parseToken takes header.payload.signature apart. Each is base64 without padding, header
-// and payload are JSON objects.
-func parseToken(text string) (*token, error) {
-	if len(text) > tokenMaxBytes {
-		return nil, fmt.Errorf("the token is too large: %d bytes", len(text))
+// parseToken reads a JWS in compact form. It returns an [algorithmError] if the algorithm is not among the accepted ones.
+func parseToken(text string, accepted []jose.SignatureAlgorithm) (*token, error) {
+	if err := checkCompactForm(text); err != nil {
+		return nil, err
 	}
-	if strings.Count(text, ".") != 2 {
-		return nil, errors.New("the token does not have three parts")
+	jws, err := jose.ParseSignedCompact(text, accepted)
+	if unexpected, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
+		return nil, algorithmError(unexpected.Got)
 	}
-	parts := strings.Split(text, ".")
-	header, err := decodePart(parts[0])
 	if err != nil {
-		return nil, err
+		return nil, errMalformedHeader // err would quote the header
 	}
-	var h struct {
-		Algorithm string          `json:"alg"`
-		KeyID     string          `json:"kid"`
-		Critical  json.RawMessage `json:"crit"`
-	}
-	if err := decodeObject(header, &h); err != nil {
-		return nil, errors.New("the token's header is malformed")
-	}
-	if h.Critical != nil {
-		return nil, errors.New("the token's header has critical extensions")
-	}
-	payload, err := decodePart(parts[1])
-	if err != nil {
-		return nil, err
-	}
-	t := &token{algorithm: h.Algorithm, keyID: h.KeyID, signed: []byte(text[:len(parts[0])+1+len(parts[1])])}
-	if err := decodeObject(payload, &t.claims); err != nil || t.claims == nil {
-		return nil, errors.New("the token's claims are malformed")
-	}
-	if t.signature, err = decodePart(parts[2]); err != nil {
-		return nil, err
-	}
-	return t, nil
+	header := jws.Signatures[0].Protected
+	return &token{algorithm: header.Algorithm, keyID: header.KeyID, jws: jws}, nil
 }
 
-func decodePart(s string) ([]byte, error) {
-	if strings.ContainsAny(s, "\r\n") {
-		return nil, errors.New("a part of the token contains line breaks")
-	}
-	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
-	if err != nil {
-		return nil, errors.New("a part of the token is not base64")
-	}
-	return b, nil
-}
+var errMalformedHeader = errors.New("the token's header is malformed")
 
-// decodeObject reads exactly one JSON value; trailing data is an error. Numbers are kept as json.Number.
-func decodeObject(data []byte, into any) error {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
-	if err := d.Decode(into); err != nil {
-		return err
+// checkCompactForm bounds a token, and limits it to the part of JWS that access tokens need: three parts in canonical
+// base64 without padding, and no extension that changes what the signature means (crit, and b64 of RFC 7797).
+func checkCompactForm(text string) error {
+	switch {
+	case len(text) > tokenMaxBytes:
+		return fmt.Errorf("the token is too large: %d bytes", len(text))
+	case strings.Count(text, ".") != 2:
+		return errors.New("the token does not have three parts")
+	case strings.IndexByte(text, '.') > headerMaxBytes:
+		return errors.New("the token's header is too large")
+	case strings.ContainsAny(text, "\r\n"): // package base64 skips them
+		return errors.New("a part of the token contains line breaks")
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("more than one value")
+	var parts [][]byte
+	for encoded := range strings.SplitSeq(text, ".") {
+		part, err := base64.RawURLEncoding.Strict().DecodeString(encoded)
+		if err != nil {
+			return errors.New("a part of the token is not base64")
+		}
+		parts = append(parts, part)
+	}
+	var header map[string]josejson.RawMessage
+	if josejson.Unmarshal(parts[0], &header) != nil {
+		return errMalformedHeader
+	}
+	for _, name := range []string{"crit", "b64"} {
+		if _, ok := header[name]; ok {
+			return errors.New("the token's header has critical extensions")
+		}
 	}
 	return nil
 }
 
-// algorithm is a signature algorithm. "none" and the symmetric algorithms are not supported, because any client could forge
-// a token with them: "none" needs no key, and the issuer's keys are public.
-type algorithm struct {
-	kind    string // the key's kty
-	curve   string // the key's crv, if it has one
-	hash    crypto.Hash
-	isValid func(a algorithm, key crypto.PublicKey, signed, signature []byte) bool
+// verify returns the payload if the token is signed with the key.
+func (t *token) verify(key crypto.PublicKey) (payload []byte, err error) {
+	if k, ok := key.(*rsa.PublicKey); ok && strings.HasPrefix(t.algorithm, "PS") {
+		return t.jws.Verify(pssVerifier{k})
+	}
+	return t.jws.Verify(key)
 }
 
-var algorithms = map[string]algorithm{
-	"RS256": {"RSA", "", crypto.SHA256, verifyPKCS1},
-	"RS384": {"RSA", "", crypto.SHA384, verifyPKCS1},
-	"RS512": {"RSA", "", crypto.SHA512, verifyPKCS1},
-	"PS256": {"RSA", "", crypto.SHA256, verifyPSS},
-	"PS384": {"RSA", "", crypto.SHA384, verifyPSS},
-	"PS512": {"RSA", "", crypto.SHA512, verifyPSS},
-	"ES256": {"EC", "P-256", crypto.SHA256, verifyECDSA},
-	"ES384": {"EC", "P-384", crypto.SHA384, verifyECDSA},
-	"ES512": {"EC", "P-521", crypto.SHA512, verifyECDSA},
-	"EdDSA": {"OKP", "Ed25519", 0, verifyEd25519},
+// pssVerifier is a [jose.OpaqueVerifier] that requires a salt as long as the hash, as RFC 7518 §3.5 does.
+type pssVerifier struct{ key *rsa.PublicKey }
+
+func (v pssVerifier) VerifyPayload(signed, signature []byte, name jose.SignatureAlgorithm) error {
+	a := algorithms[string(name)]
+	return rsa.VerifyPSS(v.key, a.hash, a.digest(signed), signature, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash})
 }
 
 func (a algorithm) digest(b []byte) []byte {
@@ -120,30 +133,11 @@ func (a algorithm) digest(b []byte) []byte {
 	return h.Sum(nil)
 }
 
-func verifyPKCS1(a algorithm, key crypto.PublicKey, signed, signature []byte) bool {
-	k, ok := key.(*rsa.PublicKey)
-	return ok && rsa.VerifyPKCS1v15(k, a.hash, a.digest(signed), signature) == nil
-}
-
-func verifyPSS(a algorithm, key crypto.PublicKey, signed, signature []byte) bool {
-	k, ok := key.(*rsa.PublicKey)
-	return ok && rsa.VerifyPSS(k, a.hash, a.digest(signed), signature, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}) == nil
-}
-
-func verifyECDSA(a algorithm, key crypto.PublicKey, signed, signature []byte) bool {
-	k, ok := key.(*ecdsa.PublicKey)
-	if !ok {
-		return false
+// parseClaims reads a payload, which must be one JSON object.
+func parseClaims(payload []byte) (map[string]any, error) {
+	var claims map[string]any
+	if err := josejson.Unmarshal(payload, &claims); err != nil || claims == nil {
+		return nil, errors.New("the token's claims are malformed")
 	}
-	size := (k.Curve.Params().BitSize + 7) / 8
-	if len(signature) != 2*size {
-		return false
-	}
-	r, s := new(big.Int).SetBytes(signature[:size]), new(big.Int).SetBytes(signature[size:])
-	return ecdsa.Verify(k, a.digest(signed), r, s)
-}
-
-func verifyEd25519(_ algorithm, key crypto.PublicKey, signed, signature []byte) bool {
-	k, ok := key.(ed25519.PublicKey)
-	return ok && ed25519.Verify(k, signed, signature)
+	return claims, nil
 }

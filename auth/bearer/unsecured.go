@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/go-jose/go-jose/v4"
 )
 
 // Unsecured accepts unsigned tokens (algorithm "none"), as Kafka does if nothing else is
@@ -23,12 +24,16 @@ type Unsecured struct {
 
 // ValidateBearer reads a token.
 func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
-	t, err := parseToken(text)
+	t, err := parseToken(text, []jose.SignatureAlgorithm{"none"})
+	if _, signed := errors.AsType[algorithmError](err); signed || err == nil && len(t.jws.Signatures[0].Signature) > 0 {
+		return auth.BearerToken{}, errors.New("the token is signed, but no key is configured to verify it")
+	}
 	if err != nil {
 		return auth.BearerToken{}, err
 	}
-	if t.algorithm != "none" || len(t.signature) > 0 {
-		return auth.BearerToken{}, errors.New("the token is signed, but no key is configured to verify it")
+	claims, err := parseClaims(t.jws.UnsafePayloadWithoutVerification())
+	if err != nil {
+		return auth.BearerToken{}, err
 	}
 	if u.PrincipalClaim == "" {
 		u.PrincipalClaim = "sub"
@@ -40,10 +45,10 @@ func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
 		u.Now = time.Now
 	}
 	now := u.Now()
-	if issued, ok, err := parseNumericDate(t.claims, "iat"); err != nil || ok && issued.After(now.Add(u.ClockSkew)) {
+	if issued, ok, err := parseNumericDate(claims, "iat"); err != nil || ok && issued.After(now.Add(u.ClockSkew)) {
 		return auth.BearerToken{}, errors.New("the token is from the future")
 	}
-	token, err := checkTimeClaims(t.claims, u.PrincipalClaim, u.ScopeClaim, now, u.ClockSkew, false)
+	token, err := checkTimeClaims(claims, u.PrincipalClaim, u.ScopeClaim, now, u.ClockSkew, false)
 	if err != nil {
 		return auth.BearerToken{}, err
 	}

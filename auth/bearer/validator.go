@@ -1,16 +1,16 @@
 package bearer
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/go-jose/go-jose/v4"
 )
 
 // Keys provides a Validator with the issuer's keys. [KeySource] implements it.
@@ -42,8 +42,9 @@ type Options struct {
 
 // Validator checks signed tokens.
 type Validator struct {
-	o    Options
-	skew time.Duration
+	o        Options
+	skew     time.Duration
+	accepted []jose.SignatureAlgorithm
 }
 
 // New makes a validator. Options that leave a part of tokens unchecked must be set
@@ -58,6 +59,9 @@ func New(o Options) (*Validator, error) {
 		return nil, errors.New("sasl.oauthbearer.expected.audience is not set")
 	}
 	v := &Validator{o: o, skew: 30 * time.Second}
+	for _, name := range Algorithms() {
+		v.accepted = append(v.accepted, jose.SignatureAlgorithm(name))
+	}
 	if o.ClockSkew != nil {
 		v.skew = *o.ClockSkew
 	}
@@ -75,39 +79,42 @@ func New(o Options) (*Validator, error) {
 
 // ValidateBearer checks a token: first the signature, then the claims.
 func (v *Validator) ValidateBearer(text string) (auth.BearerToken, error) {
-	t, err := parseToken(text)
+	payload, err := v.VerifySignature(context.Background(), text)
 	if err != nil {
 		return auth.BearerToken{}, err
 	}
-	if err := v.verify(t); err != nil {
+	claims, err := parseClaims(payload)
+	if err != nil {
 		return auth.BearerToken{}, err
 	}
-	if err := v.checkParties(t.claims); err != nil {
+	if err := v.checkParties(claims); err != nil {
 		return auth.BearerToken{}, err
 	}
-	return checkTimeClaims(t.claims, v.o.SubClaim, v.o.ScopeClaim, v.o.Now(), v.skew, true)
+	return checkTimeClaims(claims, v.o.SubClaim, v.o.ScopeClaim, v.o.Now(), v.skew, true)
 }
 
-func (v *Validator) verify(t *token) error {
-	a, ok := algorithms[t.algorithm]
-	if !ok {
-		return fmt.Errorf("algorithm %.20q is not accepted", t.algorithm)
+// VerifySignature returns the payload of a token that is signed with one of the issuer's keys. It checks no claim. It
+// never waits; the context is there for the interface KeySet of go-oidc.
+func (v *Validator) VerifySignature(_ context.Context, text string) (payload []byte, err error) {
+	t, err := parseToken(text, v.accepted)
+	if err != nil {
+		return nil, err
 	}
 	set := v.o.Keys.KeySet()
 	if set == nil {
 		v.o.Keys.RequestRefresh(t.keyID)
-		return errors.New("the issuer's keys have not been fetched yet")
+		return nil, errors.New("the issuer's keys have not been fetched yet")
 	}
 	if t.keyID != "" && !set.hasKey(t.keyID) {
 		v.o.Keys.RequestRefresh(t.keyID)
-		return fmt.Errorf("the issuer has no key %.100q", t.keyID)
+		return nil, fmt.Errorf("the issuer has no key %.100q", t.keyID)
 	}
-	for _, k := range set.candidates(t, a) {
-		if a.isValid(a, k.key, t.signed, t.signature) {
-			return nil
+	for _, k := range set.candidates(t, algorithms[t.algorithm]) {
+		if payload, err := t.verify(k.key); err == nil {
+			return payload, nil
 		}
 	}
-	return errors.New("the signature matches none of the issuer's keys")
+	return nil, errors.New("the signature matches none of the issuer's keys")
 }
 
 func (v *Validator) checkParties(claims map[string]any) error {
@@ -168,12 +175,11 @@ func parseNumericDate(claims map[string]any, name string) (time.Time, bool, erro
 	if !ok {
 		return time.Time{}, false, nil
 	}
-	number, ok := value.(json.Number)
+	seconds, ok := value.(float64)
 	if !ok {
 		return time.Time{}, false, errors.New("not a number")
 	}
-	seconds, err := number.Float64()
-	if err != nil || math.IsNaN(seconds) || seconds < 0 || seconds > 253_402_300_799 { // the year 9999
+	if seconds < 0 || seconds > 253_402_300_799 { // the year 9999
 		return time.Time{}, false, errors.New("out of range")
 	}
 	return time.Unix(int64(seconds), 0), true, nil

@@ -1,9 +1,10 @@
 package web
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,13 +13,14 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
 )
 
 const (
@@ -32,8 +34,9 @@ const (
 // Provider is an OpenID Connect provider at which people log in to a [Site]. Any number of goroutines may use it.
 type Provider struct {
 	settings  config.OpenID
-	secret    auth.Secret // empty for a public client
-	client    *http.Client
+	secret    auth.Secret         // empty for a public client
+	transport http.RoundTripper   // may be nil
+	client    *http.Client        // for the libraries; see boundedTransport
 	redeeming *auth.FairSemaphore // see maxRedeeming
 
 	mu    sync.Mutex // held while the endpoints are fetched, so that only one such request runs at a time
@@ -45,7 +48,6 @@ type Provider struct {
 // endpoints holds the fields that this package needs from a provider's configuration (OpenID Connect Discovery 1.0, section
 // 3).
 type endpoints struct {
-	Issuer        string   `json:"issuer"`
 	Authorization string   `json:"authorization_endpoint"`
 	Token         string   `json:"token_endpoint"`
 	Keys          string   `json:"jwks_uri"`
@@ -55,8 +57,13 @@ type endpoints struct {
 // NewProvider returns a Provider with the given settings. The provider is not contacted until the first login, so the
 // broker can start even if the provider is down. transport may be nil.
 func NewProvider(settings config.OpenID, secret auth.Secret, transport http.RoundTripper) *Provider {
-	return &Provider{settings: settings, secret: secret, redeeming: auth.NewFairSemaphore(maxRedeeming, math.MaxInt), client: &http.Client{Transport: transport, Timeout: providerTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
+	return &Provider{
+		settings:  settings,
+		secret:    secret,
+		transport: transport,
+		client:    &http.Client{Transport: boundedTransport{cmp.Or(transport, http.DefaultTransport)}, Timeout: providerTimeout},
+		redeeming: auth.NewFairSemaphore(maxRedeeming, math.MaxInt),
+	}
 }
 
 // endpoints returns the provider's addresses.
@@ -73,16 +80,13 @@ func (p *Provider) endpoints() (*endpoints, error) {
 }
 
 func (p *Provider) discover() (*endpoints, error) {
-	r, err := http.NewRequest(http.MethodGet, strings.TrimSuffix(p.settings.Issuer, "/")+"/.well-known/openid-configuration", nil)
+	found, err := oidc.NewProvider(oidc.ClientContext(context.Background(), p.client), p.settings.Issuer)
 	if err != nil {
-		return nil, err
+		return nil, withoutResponse(err)
 	}
 	e := new(endpoints)
-	if err := p.getJSON(r, e); err != nil {
-		return nil, err
-	}
-	if e.Issuer != p.settings.Issuer {
-		return nil, fmt.Errorf("the provider reports the issuer %.200q, which differs from barnabas.console.oidc.issuer", e.Issuer)
+	if err := found.Claims(e); err != nil {
+		return nil, withoutResponse(err)
 	}
 	for _, address := range []string{e.Authorization, e.Token, e.Keys} {
 		if !config.IsProtectedURL(address) {
@@ -92,67 +96,38 @@ func (p *Provider) discover() (*endpoints, error) {
 	return e, nil
 }
 
-// getJSON sends a request to the provider and decodes its answer. If the provider rejects the request, the error includes only
-// the RFC 6749 error code from the response body.
-func (p *Provider) getJSON(r *http.Request, answer any) error {
-	r.Header.Set("Accept", "application/json")
-	resp, err := p.client.Do(r)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, maxProviderBytes))
-	if resp.StatusCode != http.StatusOK {
-		var refused struct{ Error string }
-		body.Decode(&refused)
-		return fmt.Errorf("%s answers with status %d %.40q", r.URL.Redacted(), resp.StatusCode, refused.Error)
-	}
-	if body.Decode(answer) != nil {
-		return fmt.Errorf("%s did not return valid OpenID Connect JSON", r.URL.Redacted())
-	}
-	return nil
-}
-
 // redeemCode exchanges an authorization code for tokens. It checks the ID token, and returns the access token.
 func (p *Provider) redeemCode(ctx context.Context, code, redirect, verifier, nonce string) (string, error) {
 	e, err := p.endpoints()
 	if err != nil {
 		return "", err
 	}
-	form := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {redirect}, "code_verifier": {verifier}}
-	secret := p.secret.Reveal()
-	basic := secret != "" && (len(e.ClientAuth) == 0 || slices.Contains(e.ClientAuth, "client_secret_basic"))
-	if !basic {
-		if form.Set("client_id", p.settings.ClientID); secret != "" {
-			form.Set("client_secret", secret)
-		}
+	client := oauth2.Config{
+		ClientID:     p.settings.ClientID,
+		ClientSecret: p.secret.Reveal(),
+		RedirectURL:  redirect,
+		// Without a style, the library would try both, and send the code twice.
+		Endpoint: oauth2.Endpoint{TokenURL: e.Token, AuthStyle: oauth2.AuthStyleInParams},
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.Token, strings.NewReader(form.Encode()))
+	if client.ClientSecret != "" && (len(e.ClientAuth) == 0 || slices.Contains(e.ClientAuth, "client_secret_basic")) {
+		client.Endpoint.AuthStyle = oauth2.AuthStyleInHeader
+	}
+	tokens, err := client.Exchange(oidc.ClientContext(ctx, p.client), code, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return "", err
+		return "", withoutResponse(err)
 	}
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if basic {
-		r.SetBasicAuth(url.QueryEscape(p.settings.ClientID), url.QueryEscape(secret)) // RFC 6749, section 2.3.1
-	}
-	var tokens struct {
-		Access string `json:"access_token"`
-		ID     string `json:"id_token"`
-	}
-	if err := p.getJSON(r, &tokens); err != nil {
-		return "", err
-	}
-	if err := p.checkIdentity(ctx, e, tokens.ID, nonce); err != nil {
+	idToken, _ := tokens.Extra("id_token").(string)
+	if err := p.checkIdentity(ctx, e, idToken, nonce); err != nil {
 		return "", fmt.Errorf("the ID token: %w", err)
 	}
-	return tokens.Access, nil
+	return tokens.AccessToken, nil
 }
 
 // checkIdentity checks that an ID token was issued by the provider, to this client, for this login (OpenID Connect Core
 // 1.0, section 3.1.3.7). It fetches the provider's keys on every call. That is acceptable, because only logins that the
 // provider has accepted get this far.
 func (p *Provider) checkIdentity(ctx context.Context, e *endpoints, token, nonce string) error {
-	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: e.Keys, Transport: p.client.Transport})
+	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: e.Keys, Transport: p.transport})
 	if err != nil {
 		return err
 	}
@@ -163,21 +138,68 @@ func (p *Provider) checkIdentity(ctx context.Context, e *endpoints, token, nonce
 	if err != nil {
 		return err
 	}
+	// The validator runs first, because it bounds the token. It also requires iat, sub and the exact issuer.
 	if _, err := v.ValidateBearer(token); err != nil {
 		return err
 	}
+	verifier := oidc.NewVerifier(p.settings.Issuer, v, &oidc.Config{ClientID: p.settings.ClientID, SupportedSigningAlgs: bearer.Algorithms()})
+	id, err := verifier.Verify(ctx, token)
+	if err != nil {
+		return fmt.Errorf("%.200s", err)
+	}
 	var claims struct {
-		Nonce string `json:"nonce"`
 		Party string `json:"azp"`
 	}
-	payload, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(strings.Split(token, ".")[1], "=")) // a valid token has three parts
-	switch {
-	case err != nil || json.Unmarshal(payload, &claims) != nil:
+	switch { // the library leaves azp and the nonce to its caller
+	case id.Claims(&claims) != nil:
 		return errors.New("its claims cannot be read")
 	case claims.Party != "" && claims.Party != p.settings.ClientID:
 		return errors.New("it was issued to another client")
-	case !hmac.Equal([]byte(claims.Nonce), []byte(nonce)):
+	case !hmac.Equal([]byte(id.Nonce), []byte(nonce)):
 		return errors.New("its nonce does not match this login")
 	}
 	return nil
+}
+
+// boundedTransport lets the libraries see only responses with status 200 and at most maxProviderBytes. Any other response
+// becomes an error, so no redirect is followed. The error has nothing of the body but the error code of RFC 6749.
+type boundedTransport struct{ next http.RoundTripper }
+
+func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Accept", "application/json")
+	resp, err := t.next.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxProviderBytes+1))
+	resp.Body.Close()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(body) > maxProviderBytes:
+		return nil, fmt.Errorf("the provider's response has more than %d bytes", maxProviderBytes)
+	case resp.StatusCode != http.StatusOK:
+		var refused struct{ Error string }
+		json.Unmarshal(body, &refused)
+		return nil, fmt.Errorf("the provider answers with status %d %.40q", resp.StatusCode, refused.Error)
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.Header.Set("Content-Type", "application/json") // OpenID Connect has only JSON, and oauth2 reads text/plain as a form
+	return resp, nil
+}
+
+// withoutResponse returns an error of the libraries in a form for the log. Their own text may quote the response, which
+// can hold tokens.
+func withoutResponse(err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return failed
+	}
+	if mismatch, ok := errors.AsType[*oidc.IssuerMismatchError](err); ok {
+		return fmt.Errorf("the provider reports the issuer %.200q, which differs from barnabas.console.oidc.issuer", mismatch.Discovered)
+	}
+	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return fmt.Errorf("the provider answers with the error %.40q", refused.ErrorCode)
+	}
+	return errors.New("the provider did not return valid OpenID Connect JSON")
 }
