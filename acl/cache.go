@@ -95,6 +95,9 @@ func (c *Cache) put(hash uint64, e cachedDecision) {
 
 // reset empties the cache and keeps its size.
 func (c *Cache) reset(s *Snapshot, who auth.Principal, host netip.Addr) {
-	c.snapshot, c.who, c.host, c.missed = s, who, host, 0
+	c.snapshot = s
+	c.who = who
+	c.host = host
+	c.missed = 0
 	clear(c.slots)
 }

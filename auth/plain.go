@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // plainMaxTokenBytes allows three names of 1,000 characters; RFC 4616 asks for 255 octets.
@@ -28,7 +30,7 @@ type PlainUsers struct {
 
 	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
 	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
-	hashing *FairSemaphore             // limits concurrent hash computations
+	hashing *limit.FairSemaphore       // limits concurrent hash computations
 }
 
 // NewPlainUsers reads the options of a PlainLoginModule: each user_<name> is the password of a user. Other options, such as

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 const (
@@ -23,7 +25,7 @@ const (
 	hashedMinIterations = 10_000
 	hashedSaltBytes     = 16
 
-	// hashedMaxWaiting is how many logins from one [Origin] (listener and client address) may queue for a hash computation.
+	// hashedMaxWaiting is how many logins from one network to one listener may queue for a hash computation.
 	// The last in a full queue waits about as long as a client is given to authenticate.
 	hashedMaxWaiting = 100
 )
@@ -32,8 +34,8 @@ var errTooManyHashes = errors.New("too many logins from this address are waiting
 
 // NewHashing returns a limiter for several user tables to share, so that together they use at most a quarter of the
 // processors to hash the passwords of unauthenticated clients.
-func NewHashing() *FairSemaphore {
-	return NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting)
+func NewHashing() *limit.FairSemaphore {
+	return limit.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), hashedMaxWaiting)
 }
 
 // hashedPassword is a password that is stored only as a hash:
@@ -68,7 +70,7 @@ func HashPlainPassword(password string, iterations int) (string, error) {
 
 // ParsePlainUsers is like NewPlainUsers, but for tables that may hold hashed passwords. Its errors never contain any part of
 // a password. The argument hashing comes from [NewHashing].
-func ParsePlainUsers(options map[string]string, hashing *FairSemaphore) (*PlainUsers, error) {
+func ParsePlainUsers(options map[string]string, hashing *limit.FairSemaphore) (*PlainUsers, error) {
 	u := NewPlainUsers(options)
 	u.hashing = hashing
 	for user := range u.digests {
@@ -121,7 +123,7 @@ func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Siz
 		return true, nil
 	}
 	peer.doCostly(func() {
-		if !u.hashing.Acquire(Origin{Listener: peer.Listener, Address: peer.Address}) {
+		if !u.hashing.Acquire(limit.ByNetwork(peer.Listener, peer.Address)) {
 			err = errTooManyHashes
 			return
 		}

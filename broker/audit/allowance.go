@@ -2,7 +2,11 @@ package audit
 
 import (
 	"errors"
+	"net/netip"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // A client needs no permission to cause some events: logins, and requests to an API that it may not use. So that such events
@@ -19,10 +23,9 @@ var ErrTooMany = errors.New("too many unauthorized requests from this client for
 
 // allowanceKey is the key of an allowance. It identifies a client and a kind of event.
 type allowanceKey struct {
-	principal string
-	// network is the client's address; see networkOf. Once a principal has allowances for too many addresses, its further
-	// addresses share one allowance, for which network is empty.
-	network  string
+	// client is a principal on a network. Once a principal has allowances for too many networks, its further networks share
+	// one allowance, whose client is the principal alone.
+	client   limit.Client
 	previous string
 	kind     string // the API or the SASL mechanism; there are only a few values
 }
@@ -39,10 +42,12 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 	for i := range e.Changes {
 		size += 32 + len(e.Changes[i].Resource) + len(e.Changes[i].What)
 	}
+	address, _ := netip.ParseAddr(e.Peer) // without an address, the client is the principal alone
+	client := limit.ByPrincipalAndNetwork(auth.ParsePrincipal(e.Principal), address)
 	now := l.opts.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.allowanceLocked(allowanceKey{e.Principal, networkOf(e.Peer), e.Previous, e.API + " " + e.Mechanism}, now)
+	a := l.allowanceLocked(allowanceKey{client, e.Previous, e.API + " " + e.Mechanism}, now)
 	used := max(a.whole.Sub(now), 0) + time.Duration(1+size/eventBytes)*allowanceRefill
 	if used <= allowanceEvents*allowanceRefill {
 		a.whole = now.Add(used)
@@ -65,14 +70,14 @@ func (l *Log) allowanceLocked(s allowanceKey, now time.Time) *eventAllowance {
 		for s, a := range l.allowances {
 			if a.leftOut == 0 && !a.whole.After(now) {
 				delete(l.allowances, s)
-				if s.network != "" {
-					l.places.Add(s.principal, -1)
+				if s.client.Network.IsValid() {
+					l.places.Add(s.client.Principal, -1)
 				}
 			}
 		}
 	}
-	if l.allowances[s] == nil && s.network != "" && !l.places.Take(s.principal) {
-		s.network = ""
+	if l.allowances[s] == nil && s.client.Network.IsValid() && !l.places.Take(s.client.Principal) {
+		s.client = limit.ByPrincipal(s.client.Principal)
 	}
 	if l.allowances[s] == nil {
 		l.allowances[s] = new(eventAllowance)

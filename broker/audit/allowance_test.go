@@ -86,7 +86,7 @@ func TestLoginsFromManyAddressesAreBounded(t *testing.T) {
 	defer l.Close()
 	e := login
 	for n := range 2 * mostLines {
-		e.Peer = fmt.Sprint("host ", n)
+		e.Peer = fmt.Sprintf("10.1.%d.%d", n/256, n%256)
 		l.RecordAsync(e)
 	}
 	e.Principal = "User:bob"

@@ -46,9 +46,9 @@ type Log struct {
 
 	mu         sync.Mutex
 	allowances map[allowanceKey]*eventAllowance
-	places     limit.FairShare[string] // limits how many per-address entries each principal has in allowances
-	looked     time.Time               // when allowances was last searched for entries to forget
-	summary    *time.Timer             // calls Summarize; nil while there are no omitted events to report
+	places     limit.FairShare[auth.Principal] // limits how many per-address entries each principal has in allowances
+	looked     time.Time                       // when allowances was last searched for entries to forget
+	summary    *time.Timer                     // calls Summarize; nil while there are no omitted events to report
 }
 
 // mostLines is how many different refusals of one client are tracked; see LogLimiter.Most.
@@ -62,7 +62,7 @@ func New(opts Options) *Log {
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	return &Log{opts: opts, repeats: LogLimiter{Every: opts.Every, Most: mostLines}, failing: LogLimiter{Every: opts.Every, Most: 1},
-		allowances: map[allowanceKey]*eventAllowance{}, places: limit.FairShare[string]{Max: mostLines}}
+		allowances: map[allowanceKey]*eventAllowance{}, places: limit.FairShare[auth.Principal]{Max: mostLines}}
 }
 
 // Enabled reports whether there is a sink.
@@ -216,11 +216,11 @@ func (l *Log) Close() error {
 	return errors.Join(errs...)
 }
 
-// networkOf is auth.NetworkOf for the peer of an event.
+// networkOf is limit.NetworkOf for the peer of an event.
 func networkOf(peer string) string {
 	address, err := netip.ParseAddr(peer)
 	if err != nil {
 		return peer
 	}
-	return auth.NetworkOf(address).String()
+	return limit.NetworkOf(address).String()
 }

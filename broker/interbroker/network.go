@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -62,8 +63,8 @@ type Network struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	pending  pendingLogins
-	computes *auth.FairSemaphore // limits concurrent TLS handshake computation to a quarter of the processors
-	warned   audit.LogLimiter    // limits repeated warnings about the same peer
+	computes *limit.FairSemaphore // limits concurrent TLS handshake computation to a quarter of the processors
+	warned   audit.LogLimiter     // limits repeated warnings about the same peer
 
 	mu       sync.Mutex
 	accepted map[*stream]struct{} // streams that Authorize has allowed, to check again in Recheck
@@ -76,7 +77,7 @@ func NewNetwork(listener net.Listener, opts NetworkOptions) *Network {
 	}
 	n := &Network{opts: opts, listener: listener, streams: make(chan net.Conn), accepted: map[*stream]struct{}{},
 		events:   make(chan *audit.Event, maxWaitingEvents),
-		computes: auth.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.LogLimiter{Every: time.Minute, Most: 1024}}
+		computes: limit.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), warned: audit.LogLimiter{Every: time.Minute, Most: 1024}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if listener != nil {
 		n.wg.Go(n.serve)
@@ -209,7 +210,7 @@ func (n *Network) reportRefusal(conn net.Conn, who string, err error) {
 		return
 	}
 	address := peerAddress(conn)
-	n.warnRateLimited(auth.NetworkOf(address).String(), address.String(), message, "peer", peer, "principal", who, "err", n.opts.Secret.Explain(err))
+	n.warnRateLimited(limit.NetworkOf(address).String(), address.String(), message, "peer", peer, "principal", who, "err", n.opts.Secret.Explain(err))
 }
 
 // authenticate authenticates the other end of a connection. It returns the connection as a stream, and the other end's

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // stream is an incoming connection from another node that [NetworkOptions.Authorize] has allowed. It is closed as soon as
@@ -63,7 +64,7 @@ func (n *Network) Recheck() {
 		if err := n.authorize(s); err != nil {
 			n.auditDenial(s, err)
 			s.closeSocket()
-			n.warnRateLimited(auth.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
+			n.warnRateLimited(limit.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
 				"peer", s.raw.RemoteAddr().String(), "principal", s.principal.String(), "err", err)
 		}
 	}

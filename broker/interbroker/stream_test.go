@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -119,7 +120,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 	n, address := listen(t, NetworkOptions{Secret: secret})
 	all := max(1, runtime.GOMAXPROCS(0)/4)
 	for range all {
-		n.computes.Acquire(auth.Origin{})
+		n.computes.Acquire(limit.Client{})
 	}
 	opened := make(chan error, 1)
 	go func() {

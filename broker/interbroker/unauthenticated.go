@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // maxUnauthenticated is how many connections to a controller listener may be authenticating at the same time.
@@ -26,14 +26,14 @@ type pendingLogins struct {
 
 type pendingConn struct {
 	conn net.Conn
-	from netip.Addr // the peer's IP network; see auth.NetworkOf
+	from netip.Addr // the peer's IP network; see limit.NetworkOf
 }
 
 // add adds a connection. If there are too many now, it returns the one to close, else nil.
 func (u *pendingLogins) add(conn net.Conn, address netip.Addr) (displaced net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.conns = append(u.conns, pendingConn{conn, auth.NetworkOf(address)})
+	u.conns = append(u.conns, pendingConn{conn, limit.NetworkOf(address)})
 	if len(u.conns) <= maxUnauthenticated {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (u *pendingLogins) leave(conn net.Conn) {
 // handshake performs the TLS handshake. A client can make this node compute a signature at no cost to itself. To bound that
 // CPU use, a handshake must hold one of the few slots of the semaphore n.computes while it computes.
 func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Config) (*tls.Conn, error) {
-	under := &handshakeConn{Conn: conn, turns: n.computes, from: auth.Origin{Address: peerAddress(conn)}}
+	under := &handshakeConn{Conn: conn, turns: n.computes, from: limit.ByNetwork("", peerAddress(conn))}
 	t := tls.Server(under, config)
 	under.turns.Acquire(under.from)
 	defer under.turns.Release()
@@ -72,8 +72,8 @@ func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Conf
 // bytes, so that a slow peer does not hold up other handshakes.
 type handshakeConn struct {
 	net.Conn
-	turns *auth.FairSemaphore
-	from  auth.Origin
+	turns *limit.FairSemaphore
+	from  limit.Client
 	over  bool // the handshake has finished
 }
 

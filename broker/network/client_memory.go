@@ -1,23 +1,15 @@
 package network
 
 import (
-	"net/netip"
 	"sync"
 	"sync/atomic"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
-
-// clientKey identifies a client for the memory limits. All connections of one principal from one IP network (see
-// [auth.NetworkOf]) count as one client.
-type clientKey struct {
-	principal auth.Principal
-	network   netip.Addr
-}
 
 // clientMemory tracks the memory that all connections of one client hold together.
 type clientMemory struct {
-	key         clientKey
+	key         limit.Client
 	connections int // guarded by clientTable.mu
 
 	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see incomingMemory
@@ -29,7 +21,7 @@ type clientMemory struct {
 // Lock order: mu is a leaf.
 type clientTable struct {
 	mu sync.Mutex
-	of map[clientKey]*clientMemory
+	of map[limit.Client]*clientMemory
 }
 
 // client returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
@@ -37,7 +29,7 @@ type clientTable struct {
 func (c *Conn) client() *clientMemory {
 	c.clientOnce.Do(func() {
 		session, all := c.session.Load(), &c.server.clients
-		key := clientKey{session.Principal, auth.NetworkOf(session.Host.WithZone(""))}
+		key := limit.ByPrincipalAndNetwork(session.Principal, session.Host)
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		entry := all.of[key]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
@@ -171,7 +172,7 @@ func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, 
 		a.Previous = c.gate.Identity().Principal
 	}
 	c.server.handler.Authenticated(c, &a)
-	if skipped, ok := c.server.options.Repeats.Allow(auth.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
+	if skipped, ok := c.server.options.Repeats.Allow(limit.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
 		c.logger().Info("failed authentication", "mechanism", mechanism, "reason", reason, "repeated", skipped)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // logIn returns the error code of the answer to a login by PLAIN.
@@ -42,7 +43,7 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hashing := auth.NewFairSemaphore(1, 100)
+	hashing := limit.NewFairSemaphore(1, 100)
 	hashed, err := auth.ParsePlainUsers(map[string]string{"user_careful": hash, "user_a": "right"}, hashing)
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +53,7 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 	if code := logIn(t, addresses[0], "careful", "secret"); code != 0 {
 		t.Fatalf("error code %d for the password that has the hash", code)
 	}
-	hashing.Acquire(auth.Origin{})
+	hashing.Acquire(limit.Client{})
 	defer hashing.Release()
 	waiting := runtime.GOMAXPROCS(0) + 1
 	for range waiting {

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // ListenerOptions are what a listener is opened with. Name and Authenticator are required.
@@ -127,7 +127,7 @@ func (l *Listener) accept() {
 			return
 		case connectionRefused:
 			l.server.noteRefused(nc)
-			if skipped, ok := l.server.options.Repeats.Allow(auth.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
+			if skipped, ok := l.server.options.Repeats.Allow(limit.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
 				l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
 					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
 			}

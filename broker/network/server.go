@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
@@ -113,7 +114,7 @@ func New(o Options) *Server {
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
 		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
-		arrivals: newArrivals(processLimit), clients: clientTable{of: map[clientKey]*clientMemory{}},
+		arrivals: newArrivals(processLimit), clients: clientTable{of: map[limit.Client]*clientMemory{}},
 	}
 	s.converted.limit = s.Memory.limit / 2
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
@@ -26,14 +25,14 @@ type unauthenticatedClients struct {
 	now    func() time.Time
 	// processors is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
 	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
-	processors *auth.FairSemaphore
+	processors *limit.FairSemaphore
 
 	shed    atomic.Int64 // connections closed to make room for others
 	refused atomic.Int64 // connections closed right after they were accepted
 
 	mu        sync.Mutex
 	listeners map[*Listener]*list.List    // the connections of each listener (*Conn), oldest first
-	addresses map[netip.Addr]*list.List   // the same connections by IP network (auth.NetworkOf)
+	addresses map[netip.Addr]*list.List   // the same connections by IP network (limit.NetworkOf)
 	memory    limit.FairShare[netip.Addr] // bytes of incomplete frames per IP network
 }
 
@@ -48,7 +47,7 @@ type unauthenticatedLimits struct {
 const authTimeout = 10 * time.Second
 
 func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
-	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, processors: auth.NewFairSemaphore(concurrency, math.MaxInt),
+	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, processors: limit.NewFairSemaphore(concurrency, math.MaxInt),
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }
 
@@ -66,7 +65,7 @@ type unauthenticatedEntry struct {
 // is refused. If the listener is at its limit, admit waits until a connection has authenticated or closed, or until the
 // oldest one is stalled and can be closed.
 func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip netip.Addr) bool {
-	ip = auth.NetworkOf(ip)
+	ip = limit.NetworkOf(ip)
 	for ctx.Err() == nil {
 		u.mu.Lock()
 		if of := u.addresses[ip]; of != nil && of.Len() >= u.limits.connectionsPerIP {
@@ -120,7 +119,7 @@ func (u *unauthenticatedClients) add(c *Conn) {
 		u.listeners[c.listener] = of
 	}
 	c.waiting.listener = of.PushBack(c)
-	ip := auth.NetworkOf(c.address())
+	ip := limit.NetworkOf(c.address())
 	if of = u.addresses[ip]; of == nil {
 		of = list.New()
 		u.addresses[ip] = of
@@ -139,7 +138,7 @@ func (u *unauthenticatedClients) leave(c *Conn) {
 		return
 	}
 	u.listeners[c.listener].Remove(c.waiting.listener)
-	ip := auth.NetworkOf(c.address())
+	ip := limit.NetworkOf(c.address())
 	of := u.addresses[ip]
 	of.Remove(c.waiting.address)
 	if of.Len() == 0 {
@@ -175,7 +174,7 @@ func (s *Server) Unauthenticated() Unauthenticated {
 // takeMemory reserves n more bytes for the unauthenticated clients of an address, and reports whether that was allowed. One
 // network gets at most half of the limit.
 func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
-	ip = auth.NetworkOf(ip)
+	ip = limit.NetworkOf(ip)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.memory.Max = int(u.limits.bytes / 2)
@@ -189,7 +188,7 @@ func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
 func (u *unauthenticatedClients) giveMemory(ip netip.Addr, n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.memory.Add(auth.NetworkOf(ip), -n)
+	u.memory.Add(limit.NetworkOf(ip), -n)
 }
 
 func (u *unauthenticatedClients) heldMemory() int64 {
@@ -200,7 +199,7 @@ func (u *unauthenticatedClients) heldMemory() int64 {
 
 // acquireProcessor waits for one of the slots that limit CPU use by unauthenticated clients.
 func (c *Conn) acquireProcessor() {
-	c.server.unauthenticated.processors.Acquire(auth.Origin{Listener: c.listener.name, Address: c.address()})
+	c.server.unauthenticated.processors.Acquire(limit.ByNetwork(c.listener.name, c.address()))
 }
 
 func (c *Conn) releaseProcessor() { c.server.unauthenticated.processors.Release() }

@@ -5,6 +5,9 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Client gives one connection access to its sensors, which measure its use of each quota. It looks them up once, and caches
@@ -42,7 +45,7 @@ func (c *Client) find(m *Manager, kind Kind, user, clientID string, now time.Tim
 	if !f.known {
 		f.known = true
 		if bound, shared, ok := l.Find(kind, user, clientID); ok {
-			f.bound, f.sensor = bound, m.sensorOf(sensorKey{kind: kind, entity: shared}, sensorOwner{user, c.Address}, now)
+			f.bound, f.sensor = bound, m.sensorOf(sensorKey{kind: kind, entity: shared}, limit.ByPrincipalAndNetwork(auth.User(user), c.Address), now)
 		}
 	}
 	return f.sensor, f.bound

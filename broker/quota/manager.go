@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -39,26 +38,20 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  limit.FairShare[sensorOwner] // limits the sensors per client, except overflow sensors (see standsForOthers)
-	lookMs  int64                        // the earliest time for the next search for idle sensors
+	places  limit.FairShare[limit.Client] // limits the sensors per client, except overflow sensors (see standsForOthers)
+	lookMs  int64                         // the earliest time for the next search for idle sensors
 }
 
 type sensorKey struct {
 	kind   Kind
 	entity metadata.QuotaEntity
-	others sensorOwner // for an overflow sensor, the client whose surplus ids share it; else zero
-}
-
-// sensorOwner is the client that a sensor is charged to in Manager.places.
-type sensorOwner struct {
-	user    string
-	address netip.Addr // the client's IP network; see auth.NetworkOf
+	others limit.Client // for an overflow sensor, the client whose surplus ids share it; else zero
 }
 
 // sensor measures one kind of use, for all clients that share the quota.
 type sensor struct {
 	key   sensorKey
-	owner sensorOwner
+	owner limit.Client
 
 	mu        sync.Mutex
 	window    rateWindow
@@ -95,8 +88,7 @@ func (m *Manager) Limits() *Limits { return m.limits.Load() }
 const maxClientIDBytes = 256
 
 // sensorOf returns the sensor for the key, and creates it if there is none. A new sensor is charged to the given owner.
-func (m *Manager) sensorOf(key sensorKey, by sensorOwner, now time.Time) *sensor {
-	by.address = auth.NetworkOf(by.address)
+func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *sensor {
 	if id := &key.entity.ClientID.Name; len(*id) > maxClientIDBytes {
 		*id = fmt.Sprintf("%s...%x", (*id)[:maxClientIDBytes], sha256.Sum256([]byte(*id)))
 	}
@@ -110,7 +102,7 @@ func (m *Manager) sensorOf(key sensorKey, by sensorOwner, now time.Time) *sensor
 		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
 	if !m.places.Take(by) {
-		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: named(by.user)}, others: by}
+		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: named(by.Principal.Name)}, others: by}
 		if m.sensors[key] == nil && len(m.sensors) >= 4*m.opts.MaxSensors {
 			key = sensorKey{kind: key.kind}
 		}
@@ -126,7 +118,7 @@ func (m *Manager) sensorOf(key sensorKey, by sensorOwner, now time.Time) *sensor
 // standsForOthers reports whether this is an overflow sensor, which is shared because the table had no room for separate
 // ones.
 func (k *sensorKey) standsForOthers() bool {
-	return k.others != sensorOwner{} || k.entity == metadata.QuotaEntity{}
+	return k.others != limit.Client{} || k.entity == metadata.QuotaEntity{}
 }
 
 // elapsedMs returns the time since the manager began, in milliseconds. It uses the monotonic clock: if the wall clock were set
@@ -170,7 +162,7 @@ func (m *Manager) RecordConnection(ip netip.Addr, now time.Time) time.Duration {
 	if !ok {
 		return 0
 	}
-	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: named(ip.String())}}, sensorOwner{address: ip}, now)
+	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: named(ip.String())}}, limit.ByNetwork("", ip), now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	nowMs := m.elapsedMs(now)

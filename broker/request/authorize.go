@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Right is one kind of authorization: an operation on a type of resource.
@@ -150,7 +151,7 @@ func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind
 		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
 	}
-	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+auth.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
+	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
 		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", grantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
 	}
 }

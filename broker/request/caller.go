@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/quota"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. It has the rights
@@ -22,13 +23,13 @@ type Caller struct {
 	Anonymous  bool   // the caller has not logged in, so its principal does not tell it from other callers
 }
 
-// Origin returns the key under which the caller's use of a shared limit is counted: its principal or, if it has not logged
+// Client returns the key under which the caller's use of a shared limit is counted: its principal or, if it has not logged
 // in, its network.
-func (c *Caller) Origin() auth.Origin {
+func (c *Caller) Client() limit.Client {
 	if c.Anonymous {
-		return auth.Origin{Address: auth.NetworkOf(c.Host)}
+		return limit.ByNetwork("", c.Host)
 	}
-	return auth.Origin{Principal: c.Principal}
+	return limit.ByPrincipal(c.Principal)
 }
 
 // UseTime charges working time to the caller's request_percentage quota under a client id. It returns how long the caller
@@ -80,7 +81,7 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 		e.DryRun = dryRun
 		x.Audit.RecordAsync(e)
 	}
-	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+auth.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
+	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+limit.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
 		x.Logger.Info("refused an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
 			"operation", op.String(), "resource", what, "api", c.API, "dryRun", dryRun, "repeated", skipped)
 	}

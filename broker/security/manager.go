@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/kerberos"
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -49,7 +50,7 @@ type Manager struct {
 	// kerberosReplays is the Kerberos replay cache. All listeners share it, so an authenticator that one listener has
 	// accepted cannot be replayed on another.
 	kerberosReplays *kerberos.ReplayCache
-	hashing         *auth.FairSemaphore // limits concurrent password hashing, across all listeners
+	hashing         *limit.FairSemaphore // limits concurrent password hashing, across all listeners
 
 	config          atomic.Pointer[config.Config] // the current configuration
 	scramIterations scramIterations

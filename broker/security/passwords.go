@@ -9,13 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Passwords checks user names and passwords for clients that do not speak SASL, such as HTTP clients with Basic
 // authentication. It accepts the users of a SASL listener's mechanisms PLAIN and SCRAM.
 type Passwords struct {
 	mechanisms []*liveMechanism
-	turns      *auth.FairSemaphore // limits how many processors unauthenticated clients can use
+	turns      *limit.FairSemaphore // limits how many processors unauthenticated clients can use
 }
 
 // Login is the result of a successful check of a password or an access token.
@@ -107,7 +108,7 @@ func (p *Passwords) checkScram(ctx context.Context, m auth.Mechanism, peer auth.
 	if user == "" || password == "" || len(user)+len(password) > m.MaxTokenBytes()/2 {
 		return nil, errors.New("the name or the password is empty or too long")
 	}
-	if !p.turns.Acquire(auth.Origin{Listener: peer.Listener, Address: peer.Address}) {
+	if !p.turns.Acquire(limit.ByNetwork(peer.Listener, peer.Address)) {
 		return nil, errTooManyLogins
 	}
 	defer p.turns.Release()

@@ -1,14 +1,13 @@
 package share
 
 import (
-	"net/netip"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -26,27 +25,22 @@ type shareMember struct{ group, member string }
 // become available again. Its fields are guarded by sharedPartitions.mu.
 type shareSession struct {
 	shareMember
-	client     shareClient // no other principal may use the session
+	client     limit.Client // no other principal may use the session
 	connection uint64
 	epoch      int32            // the epoch that the next request must carry
 	partitions []sharestate.Key // in the order in which the member added them; the slice is replaced, never modified
 	has        map[sharestate.Key]struct{}
 }
 
-// shareClient identifies a client for the limits on share sessions, which keep one client from using up all sessions.
-type shareClient struct {
-	principal auth.Principal
-	address   netip.Addr // see auth.NetworkOf
-}
-
-func shareClientOf(r *network.Request) shareClient {
-	return shareClient{r.Session.Principal, auth.NetworkOf(r.Session.Host)}
+// shareClientOf returns the client for the limits on share sessions, which keep one client from using up all sessions.
+func shareClientOf(r *network.Request) limit.Client {
+	return limit.ByPrincipalAndNetwork(r.Session.Principal, r.Session.Host)
 }
 
 // sessionRequest has the session fields of a ShareFetch or a ShareAcknowledge.
 type sessionRequest struct {
 	shareMember
-	client      shareClient
+	client      limit.Client
 	connection  uint64
 	epoch       int32
 	add, forget []sharestate.Key
@@ -64,7 +58,7 @@ func (s *sharedPartitions) openSession(r *sessionRequest) ([]sharestate.Key, pro
 	switch {
 	case r.epoch == shareSessionOpens:
 		return nil, protocol.ErrInvalidShareSessionEpoch
-	case session == nil || session.client.principal != r.client.principal:
+	case session == nil || session.client.Principal != r.client.Principal:
 		return nil, protocol.ErrShareSessionNotFound
 	case r.epoch == shareSessionCloses:
 		return nil, protocol.None // the caller closes the session after it has applied the acknowledgements
@@ -93,7 +87,7 @@ func (s *sharedPartitions) openSession(r *sessionRequest) ([]sharestate.Key, pro
 
 // hasRoomLocked reports whether the client's limit allows a session to add the given partitions. The map argument (has)
 // holds the partitions that are already in the session, which do not count.
-func (s *sharedPartitions) hasRoomLocked(client shareClient, has map[sharestate.Key]struct{}, add []sharestate.Key) bool {
+func (s *sharedPartitions) hasRoomLocked(client limit.Client, has map[sharestate.Key]struct{}, add []sharestate.Key) bool {
 	if s.held.HasRoom(client, len(add)) {
 		return true
 	}
@@ -139,7 +133,7 @@ func (s *sharedPartitions) dropIdleLocked(key sharestate.Key) {
 func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
 	s.mu.Lock()
 	old := s.sessions[r.shareMember]
-	if old != nil && old.client.principal != r.client.principal {
+	if old != nil && old.client.Principal != r.client.Principal {
 		s.mu.Unlock()
 		return nil, protocol.ErrGroupAuthorizationFailed // the member id belongs to another principal
 	}

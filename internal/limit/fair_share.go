@@ -1,4 +1,3 @@
-// Package limit divides the capacity of a bounded table among the clients that create its entries.
 package limit
 
 // FairShare counts the entries of a table that clients can fill, and decides whether a client may add more. The field Max
@@ -7,15 +6,15 @@ package limit
 // table that one client has filled still has room for hundreds of other clients.
 //
 // A FairShare holds no entries itself. It must be guarded by the lock that guards the table.
-type FairShare[Client comparable] struct {
+type FairShare[Key comparable] struct {
 	Max int
 
 	taken int
-	of    map[Client]int // entries per client; clients with none are removed
+	of    map[Key]int // entries per client; clients with none are removed
 }
 
 // HasRoom says whether the client may add n entries.
-func (p *FairShare[Client]) HasRoom(client Client, n int) bool {
+func (p *FairShare[Key]) HasRoom(client Key, n int) bool {
 	if n <= 0 || p.taken+n <= p.Max {
 		return true
 	}
@@ -24,9 +23,9 @@ func (p *FairShare[Client]) HasRoom(client Client, n int) bool {
 }
 
 // Add counts n more entries of the client, or fewer if n is negative.
-func (p *FairShare[Client]) Add(client Client, n int) {
+func (p *FairShare[Key]) Add(client Key, n int) {
 	if p.of == nil {
-		p.of = map[Client]int{}
+		p.of = map[Key]int{}
 	}
 	p.taken += n
 	if p.of[client] += n; p.of[client] == 0 {
@@ -35,7 +34,7 @@ func (p *FairShare[Client]) Add(client Client, n int) {
 }
 
 // Take adds an entry if the client has room for it.
-func (p *FairShare[Client]) Take(client Client) bool {
+func (p *FairShare[Key]) Take(client Key) bool {
 	if !p.HasRoom(client, 1) {
 		return false
 	}
@@ -44,4 +43,4 @@ func (p *FairShare[Client]) Take(client Client) bool {
 }
 
 // Len returns how many entries there are.
-func (p *FairShare[Client]) Len() int { return p.taken }
+func (p *FairShare[Key]) Len() int { return p.taken }

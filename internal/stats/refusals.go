@@ -46,19 +46,13 @@ type refusalKey struct {
 	resource  acl.Resource
 }
 
-// client is a principal on a network. The limited space for refusals is divided among clients.
-type client struct {
-	principal auth.Principal
-	network   netip.Addr
-}
-
 // refusalLog holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
 // own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
 type refusalLog struct {
 	mu       sync.Mutex
 	byKey    map[refusalKey]*list.Element
-	byClient map[client]*list.List // each list holds *Refusal, oldest first, and is never empty
-	places   limit.FairShare[client]
+	byClient map[limit.Client]*list.List // each list holds *Refusal, oldest first, and is never empty
+	places   limit.FairShare[limit.Client]
 	swept    time.Time
 }
 
@@ -75,12 +69,12 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byKey == nil {
-		t.byKey, t.byClient, t.places.Max = map[refusalKey]*list.Element{}, map[client]*list.List{}, maxRefusals
+		t.byKey, t.byClient, t.places.Max = map[refusalKey]*list.Element{}, map[limit.Client]*list.List{}, maxRefusals
 	}
 	if now.Sub(t.swept) > time.Minute {
 		t.sweepLocked(now)
 	}
-	who := client{a.Principal, auth.NetworkOf(a.Host)}
+	who := limit.ByPrincipalAndNetwork(a.Principal, a.Host)
 	e := t.byKey[refusalKey{a.Principal, a.Host, a.Operation, a.Resource}]
 	if e == nil {
 		if own := t.byClient[who]; !t.places.HasRoom(who, 1) {
@@ -105,7 +99,7 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	f.DryRun = dryRun
 }
 
-func (t *refusalLog) removeLocked(who client, e *list.Element) {
+func (t *refusalLog) removeLocked(who limit.Client, e *list.Element) {
 	own := t.byClient[who]
 	f := own.Remove(e).(*Refusal)
 	delete(t.byKey, refusalKey{f.Principal, f.Host, f.Operation, f.Resource})

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // handshakeLimiter limits the CPU time spent on TLS handshakes. A client can make the broker compute a signature at no cost to
@@ -17,12 +17,12 @@ type handshakeLimiter struct {
 	config *tls.Config
 	// current returns the listener's TLS settings, which can change while it is open. It is nil if they are fixed.
 	current func(*tls.ClientHelloInfo) (*tls.Config, error)
-	turns   *auth.FairSemaphore
+	turns   *limit.FairSemaphore
 	name    string // the listener's name
 }
 
 func newHandshakes(config *tls.Config, name string) *handshakeLimiter {
-	h := &handshakeLimiter{current: config.GetConfigForClient, turns: auth.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), name: name}
+	h := &handshakeLimiter{current: config.GetConfigForClient, turns: limit.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), name: name}
 	h.config = config.Clone()
 	h.config.NextProtos = []string{"http/1.1"}
 	h.config.GetConfigForClient = h.onClientHello
@@ -43,7 +43,7 @@ func (l handshakeListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	from := auth.Origin{Listener: l.h.name, Address: addressOf(c.RemoteAddr())}
+	from := limit.ByNetwork(l.h.name, addressOf(c.RemoteAddr()))
 	return tls.Server(&handshakeConn{Conn: c, turns: l.h.turns, from: from}, l.h.config), nil
 }
 
@@ -81,8 +81,8 @@ func (h *handshakeLimiter) onClientHello(hello *tls.ClientHelloInfo) (*tls.Confi
 // the slot while it waits for bytes from the client.
 type handshakeConn struct {
 	net.Conn
-	turns *auth.FairSemaphore
-	from  auth.Origin
+	turns *limit.FairSemaphore
+	from  limit.Client
 	// computes is true during the costly part of the handshake. It needs no lock: only the handshake's goroutine uses it at
 	// first, and only the goroutine that reads the connection afterwards.
 	computes bool

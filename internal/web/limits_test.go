@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // addresses is a listener to which one client after the other connects. Then it is closed.
@@ -97,8 +97,8 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		}},
 	} {
 		h := newHandshakes(config, "HTTPS")
-		h.turns = auth.NewFairSemaphore(1, 10)
-		h.turns.Acquire(auth.Origin{})
+		h.turns = limit.NewFairSemaphore(1, 10)
+		h.turns.Acquire(limit.Client{})
 		served := make(chan error, 1)
 		go func() {
 			c, err := h.listener(l).Accept()

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // login is the last login of a connection. HTTP clients send the password with every request, and checking it takes
@@ -127,7 +128,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 		return c.login.Principal, true
 	}
 	c.login = login{}
-	end, ok := s.beginRequest(&s.logins, c.origin())
+	end, ok := s.beginRequest(&s.logins, c.client())
 	if !ok {
 		errTooMany.write(w)
 		return auth.Principal{}, false
@@ -138,7 +139,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
-		wait, succeeded := s.guesses.beginOnce(auth.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
+		wait, succeeded := s.guesses.beginOnce(limit.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
 		if wait > 0 {
 			s.failed(c, "Basic", errTooManyGuesses)
 			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
@@ -239,7 +240,7 @@ func (s *Server) failed(c *connection, mechanism string, reason error) {
 		e.Reason = reason.Error()
 		x.Audit.RecordAsync(e)
 	}
-	if skipped, ok := x.Refusals.Allow(auth.NetworkOf(c.address).String(), "authentication", s.Name(), time.Now()); ok {
+	if skipped, ok := x.Refusals.Allow(limit.NetworkOf(c.address).String(), "authentication", s.Name(), time.Now()); ok {
 		x.Logger.Info("failed authentication", "listener", s.Name(), "peer", acl.HostText(c.address), "mechanism", mechanism, "reason", reason, "repeated", skipped)
 	}
 }

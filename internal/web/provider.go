@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 )
@@ -34,10 +35,10 @@ const (
 // Provider is an OpenID Connect provider at which people log in to a [Site]. Any number of goroutines may use it.
 type Provider struct {
 	settings  config.OpenID
-	secret    auth.Secret         // empty for a public client
-	transport http.RoundTripper   // may be nil
-	client    *http.Client        // for the libraries; see boundedTransport
-	redeeming *auth.FairSemaphore // see maxRedeeming
+	secret    auth.Secret          // empty for a public client
+	transport http.RoundTripper    // may be nil
+	client    *http.Client         // for the libraries; see boundedTransport
+	redeeming *limit.FairSemaphore // see maxRedeeming
 
 	mu    sync.Mutex // held while the endpoints are fetched, so that only one such request runs at a time
 	known *endpoints // nil after a failure
@@ -62,7 +63,7 @@ func NewProvider(settings config.OpenID, secret auth.Secret, transport http.Roun
 		secret:    secret,
 		transport: transport,
 		client:    &http.Client{Transport: boundedTransport{cmp.Or(transport, http.DefaultTransport)}, Timeout: providerTimeout},
-		redeeming: auth.NewFairSemaphore(maxRedeeming, math.MaxInt),
+		redeeming: limit.NewFairSemaphore(maxRedeeming, math.MaxInt),
 	}
 }
 

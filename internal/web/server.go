@@ -64,9 +64,9 @@ type Server struct {
 	guesses  loginLimiter
 
 	mu       sync.Mutex
-	open     limit.FairShare[netip.Addr]  // connections, by auth.NetworkOf
-	requests limit.FairShare[auth.Origin] // requests in progress, by request.Caller.Origin
-	logins   limit.FairShare[auth.Origin] // requests in progress whose principal is not known yet, by network
+	open     limit.FairShare[netip.Addr]   // connections, by limit.NetworkOf
+	requests limit.FairShare[limit.Client] // requests in progress, by request.Caller.Client
+	logins   limit.FairShare[limit.Client] // requests in progress whose principal is not known yet, by network
 }
 
 // Listen opens the listener. Clients are served when Serve is called.
@@ -157,7 +157,7 @@ func (l limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		from := auth.NetworkOf(addressOf(nc.RemoteAddr()))
+		from := limit.NetworkOf(addressOf(nc.RemoteAddr()))
 		l.s.mu.Lock()
 		ok := l.s.open.Take(from)
 		l.s.mu.Unlock()
@@ -201,8 +201,8 @@ type connection struct {
 	login   login
 }
 
-// origin identifies the client of the current request before its login.
-func (c *connection) origin() auth.Origin { return auth.Origin{Address: auth.NetworkOf(c.address)} }
+// client identifies the client of the current request before its login.
+func (c *connection) client() limit.Client { return limit.ByNetwork("", c.address) }
 
 type (
 	connectionKey struct{}
@@ -236,7 +236,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if who == nil {
 		return
 	}
-	end, ok := s.beginRequest(&s.requests, who.Origin())
+	end, ok := s.beginRequest(&s.requests, who.Client())
 	if !ok {
 		errTooMany.write(w)
 		return
@@ -251,7 +251,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 var errTooMany = &httpError{http.StatusServiceUnavailable, "too many concurrent requests", true}
 
 // beginRequest counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
-func (s *Server) beginRequest(table *limit.FairShare[auth.Origin], from auth.Origin) (end func(), ok bool) {
+func (s *Server) beginRequest(table *limit.FairShare[limit.Client], from limit.Client) (end func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !table.Take(from) {

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Paths to which a Site's login and logout forms are posted.
@@ -108,9 +108,9 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		refuse(f)
 		return
 	}
-	table, from := &s.logins, c.origin()
+	table, from := &s.logins, c.client()
 	if who != nil {
-		table, from = &s.requests, who.Origin()
+		table, from = &s.requests, who.Client()
 	}
 	end, ok := s.beginRequest(table, from)
 	if !ok {
@@ -259,7 +259,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		site.Public(w, r, http.StatusUnauthorized, "the name or the password is wrong")
 		return
 	}
-	if wait := s.guesses.countAttempt(auth.NetworkOf(c.address), user, time.Now()); wait > 0 {
+	if wait := s.guesses.countAttempt(limit.NetworkOf(c.address), user, time.Now()); wait > 0 {
 		s.failed(c, "form", errTooManyGuesses)
 		site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
 		return
@@ -267,7 +267,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	who, f := s.checkPassword(r, c, "form", user, password)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f == nil || f == errUnrecorded {
-		s.guesses.refundAttempt(auth.NetworkOf(c.address), user, time.Now())
+		s.guesses.refundAttempt(limit.NetworkOf(c.address), user, time.Now())
 	}
 	if f != nil {
 		site.Public(w, r, f.status, f.message)

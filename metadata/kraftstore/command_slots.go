@@ -2,9 +2,9 @@ package kraftstore
 
 import (
 	"context"
-	"net/netip"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -15,39 +15,37 @@ const (
 	maxSenderCommands = maxCommands / 4
 )
 
-// sender is what has a share of the slots for commands: a principal, or a network of clients that have not logged in.
-type sender struct {
-	principalType, principalName string
-	network                      netip.Prefix
-	isBroker                     bool
-}
-
+// A sender has a share of the slots for commands. It is a principal, a network of clients that have not logged in, or one
+// of the following. No client equals these, because senderOf always sets a principal.
 var (
 	// thisBroker sends commands such as the creation of an internal topic. Its share is not a part of maxCommands.
-	thisBroker = sender{isBroker: true}
+	thisBroker = limit.Client{Listener: "this broker"}
 	// readers are all clients that ask about the quorum or about reassignments. These requests do not name their client.
-	readers = sender{}
+	readers = limit.Client{}
 )
 
 // senderOf returns the sender for the client of a context, or otherwise if it has none.
-func senderOf(ctx context.Context, otherwise sender) sender {
+func senderOf(ctx context.Context, otherwise limit.Client) limit.Client {
 	c, ok := metadata.ClientOf(ctx)
 	if !ok {
 		return otherwise
 	}
-	s := sender{principalType: c.PrincipalType, principalName: c.PrincipalName}
-	if host := c.Host.Unmap(); c.PrincipalName == "ANONYMOUS" {
-		s.network, _ = host.Prefix(min(host.BitLen(), 64)) // one machine may have a whole /64
+	principal := limit.Principal{Type: c.PrincipalType, Name: c.PrincipalName}
+	if c.PrincipalName == "ANONYMOUS" {
+		return limit.ByPrincipalAndNetwork(principal, c.Host)
 	}
-	return s
+	return limit.ByPrincipal(principal)
 }
 
 // commandSlots shares out the slots for commands. It is safe for concurrent use.
+//
+// A [limit.FairSemaphore] is not enough here: it orders the callers that wait, but lets one client hold every slot, and a
+// command may hold its slot until it times out.
 type commandSlots struct {
 	all chan struct{} // semaphore: one element per client command in flight
 
 	mu     sync.Mutex
-	shares map[sender]*slotShare // Invariant: only senders with a command that runs or waits
+	shares map[limit.Client]*slotShare // Invariant: only senders with a command that runs or waits
 }
 
 type slotShare struct {
@@ -55,12 +53,12 @@ type slotShare struct {
 	commands int           // that run or wait; guarded by commandSlots.mu
 }
 
-func newTurns() *commandSlots {
-	return &commandSlots{all: make(chan struct{}, maxCommands), shares: map[sender]*slotShare{}}
+func newCommandSlots() *commandSlots {
+	return &commandSlots{all: make(chan struct{}, maxCommands), shares: map[limit.Client]*slotShare{}}
 }
 
 // acquire waits for a slot, and returns the function that frees it. It returns false if ctx ends first.
-func (t *commandSlots) acquire(ctx context.Context, from sender) (free func(), ok bool) {
+func (t *commandSlots) acquire(ctx context.Context, from limit.Client) (free func(), ok bool) {
 	own := t.count(from, 1)
 	if !acquire(ctx, own) {
 		t.count(from, -1)
@@ -78,7 +76,7 @@ func (t *commandSlots) acquire(ctx context.Context, from sender) (free func(), o
 }
 
 // count adds n to the commands of a sender, and returns its semaphore.
-func (t *commandSlots) count(from sender, n int) chan struct{} {
+func (t *commandSlots) count(from limit.Client, n int) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.shares[from]

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -85,7 +86,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(log.image), quorum: newQuorum(opts.Controllers, opts.Dial),
-		decider: controller.New(controller.Options{Schema: opts.Schema, LocalBroker: opts.NodeID}), turns: newTurns(),
+		decider: controller.New(controller.Options{Schema: opts.Schema, LocalBroker: opts.NodeID}), turns: newCommandSlots(),
 		commandTimeout: defaultCommandTimeout, failed: make(chan error, 1)}
 	s.applied.Store(-1)
 	s.registered.Store(-1)
@@ -201,7 +202,7 @@ func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Res
 // acquireSlot waits for a slot for one command of a sender. The returned context ends after commandTimeout at the
 // latest, because a controller may never answer a request, for example one that is larger than it accepts. The caller must
 // call done.
-func (s *Store) acquireSlot(ctx context.Context, from sender) (_ context.Context, done func(), err error) {
+func (s *Store) acquireSlot(ctx context.Context, from limit.Client) (_ context.Context, done func(), err error) {
 	if ctx.Err() != nil {
 		return nil, nil, protocol.ErrRequestTimedOut
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // maxConnections limits the connections, because they take file descriptors that the logs may need.
@@ -28,7 +28,7 @@ type evictingListener struct {
 type connection struct {
 	net.Conn
 	of     *evictingListener
-	client netip.Addr // the client's address or, for IPv6, its /64 network; see auth.NetworkOf
+	client netip.Addr // the client's address or, for IPv6, its /64 network; see limit.NetworkOf
 
 	// Guarded by evictingListener.mu.
 	requests  int       // number of requests in progress
@@ -45,7 +45,7 @@ func (l *evictingListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &connection{Conn: nc, of: l, client: auth.NetworkOf(addressOf(nc.RemoteAddr())), idleSince: time.Now()}
+	c := &connection{Conn: nc, of: l, client: limit.NetworkOf(addressOf(nc.RemoteAddr())), idleSince: time.Now()}
 	l.mu.Lock()
 	l.open[c] = struct{}{}
 	var surplus *connection

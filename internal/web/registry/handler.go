@@ -15,8 +15,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/web"
 )
@@ -33,7 +33,7 @@ type Handler struct {
 	store  *Store
 	logger *slog.Logger
 	mux    http.ServeMux
-	turns  *auth.FairSemaphore // limits concurrent parsing and comparing of schemas; see [workLimiter]
+	turns  *limit.FairSemaphore // limits concurrent parsing and comparing of schemas; see [workLimiter]
 
 	failing struct { // limits how often failures of the schemas topic are logged
 		mu   sync.Mutex
@@ -54,7 +54,7 @@ type apiRequest struct {
 
 // NewHandler returns the API over a store.
 func NewHandler(store *Store, logger *slog.Logger) *Handler {
-	h := &Handler{store: store, logger: logger, turns: auth.NewFairSemaphore(maxWorking, maxWaiting)}
+	h := &Handler{store: store, logger: logger, turns: limit.NewFairSemaphore(maxWorking, maxWaiting)}
 	for pattern, answer := range map[string]func(*apiRequest) (any, error){
 		"GET /{$}":           func(*apiRequest) (any, error) { return struct{}{}, nil },
 		"GET /schemas/types": func(*apiRequest) (any, error) { return schemaTypes, nil },
@@ -222,7 +222,7 @@ func (l versionList) writeTo(w io.Writer) {
 }
 
 func (c *apiRequest) work() workLimiter {
-	return workLimiter{c.h.turns, c.who.Origin(), c.meter}
+	return workLimiter{c.h.turns, c.who.Client(), c.meter}
 }
 
 // auditResource names the subject of a change for the audit log.

@@ -252,7 +252,10 @@ func (s *Store) scheduleReread(topic protocol.UUID, isLost bool) {
 		}
 	}
 	s.loading = next
-	s.topic, s.next, s.producer, s.fresh = topic, 0, protocol.Producer{}, time.Now()
+	s.topic = topic
+	s.next = 0
+	s.producer = protocol.Producer{}
+	s.fresh = time.Now()
 }
 
 // applyAll applies the complete batches in b.

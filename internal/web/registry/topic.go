@@ -166,9 +166,16 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 		return batches, found.HighWatermark, err
 	}
 	r := kmsg.NewPtrFetchRequest()
-	r.Version, r.ReplicaID, r.MinBytes, r.MaxBytes, r.SessionEpoch = 12, -1, 1, readBytes, -1
+	r.Version = 12
+	r.ReplicaID = -1
+	r.MinBytes = 1
+	r.MaxBytes = readBytes
+	r.SessionEpoch = -1
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LogStartOffset = from, readBytes, -1, -1
+	p.FetchOffset = from
+	p.PartitionMaxBytes = readBytes
+	p.CurrentLeaderEpoch = -1
+	p.LogStartOffset = -1
 	r.Topics = []kmsg.FetchRequestTopic{{Topic: TopicName, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	response, err := t.askLeader(ctx, &t.reads, r)
 	if err != nil {

@@ -3,7 +3,7 @@ package registry
 import (
 	"net/http"
 
-	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
 // Parsing and comparing hostile schemas can take tens of megabytes and milliseconds. So only a few requests do it at a
@@ -16,8 +16,8 @@ const (
 // workLimiter runs costly functions for one client, each after waiting for one of the maxWorking slots. The zero value runs them
 // at once.
 type workLimiter struct {
-	turns *auth.FairSemaphore
-	from  auth.Origin
+	turns *limit.FairSemaphore
+	from  limit.Client
 	meter *workMeter
 }
 

@@ -43,16 +43,16 @@ func identityOf(who *request.Caller) callerIdentity {
 type clientCache struct {
 	mu     sync.Mutex
 	of     map[callerIdentity]*client
-	places limit.FairShare[auth.Origin] // counts the clients by request.Caller.Origin
+	places limit.FairShare[limit.Client] // counts the clients by request.Caller.Client
 	closed bool
 }
 
 // client is the Kafka client of a caller.
 type client struct {
 	*kgo.Client
-	origin auth.Origin
-	users  int       // the number of requests that are using the client
-	used   time.Time // when the last request finished with it
+	owner limit.Client
+	users int       // the number of requests that are using the client
+	used  time.Time // when the last request finished with it
 }
 
 func (c *clientCache) init() {
@@ -82,9 +82,9 @@ func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
 	defer all.mu.Unlock()
 	found := all.of[id]
 	if found == nil {
-		origin := c.who.Origin()
-		all.closeIdle(origin)
-		if all.closed || !all.places.Take(origin) {
+		owner := c.who.Client()
+		all.closeIdle(owner)
+		if all.closed || !all.places.Take(owner) {
 			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
 		}
 		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
@@ -92,10 +92,10 @@ func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
 		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
 			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), batchLimit(c.who.Context))...)
 		if err != nil {
-			all.places.Add(origin, -1)
+			all.places.Add(owner, -1)
 			return nil, nil, err
 		}
-		found = &client{Client: created, origin: origin}
+		found = &client{Client: created, owner: owner}
 		all.of[id] = found
 	}
 	found.users++
@@ -107,11 +107,11 @@ func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
 	}, nil
 }
 
-// closeIdle runs before a client is created for an origin. It closes the clients that have been unused for longer than
-// idleClient, and unused clients of that origin for as long as it has no room. The caller holds the lock.
-func (c *clientCache) closeIdle(origin auth.Origin) {
+// closeIdle runs before a client is created for an owner. It closes the clients that have been unused for longer than
+// idleClient, and unused clients of that owner for as long as it has no room. The caller holds the lock.
+func (c *clientCache) closeIdle(owner limit.Client) {
 	for id, cl := range c.of {
-		isInTheWay := cl.origin == origin && !c.places.HasRoom(origin, 1)
+		isInTheWay := cl.owner == owner && !c.places.HasRoom(owner, 1)
 		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
 			c.remove(id)
 		}
@@ -120,7 +120,7 @@ func (c *clientCache) closeIdle(origin auth.Origin) {
 
 func (c *clientCache) remove(id callerIdentity) {
 	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
-	c.places.Add(c.of[id].origin, -1)
+	c.places.Add(c.of[id].owner, -1)
 	delete(c.of, id)
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
@@ -21,8 +20,8 @@ const (
 
 // memoryBudget counts the bytes of records that all instances hold.
 type memoryBudget struct {
-	mu     sync.Mutex                   // guards the accounts too
-	shared limit.FairShare[auth.Origin] // bytes in use by request.Caller.Origin
+	mu     sync.Mutex                    // guards the accounts too
+	shared limit.FairShare[limit.Client] // bytes in use by request.Caller.Client
 }
 
 // memoryAccount tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
@@ -34,7 +33,7 @@ type memoryBudget struct {
 // limit, the instance is closed, and its group resumes at the committed offsets.
 type memoryAccount struct {
 	all   *memoryBudget
-	owner auth.Origin
+	owner limit.Client
 	end   func() // ends the instance; it is called at most once, in a goroutine of its own
 
 	// Guarded by all.mu.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -28,7 +29,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	ended := make(chan struct{})
 	var accounts []*memoryAccount
 	newAccount := func() *memoryAccount {
-		accounts = append(accounts, &memoryAccount{all: &all, owner: auth.Origin{Principal: auth.User("alice")}, end: func() { close(ended) }})
+		accounts = append(accounts, &memoryAccount{all: &all, owner: limit.ByPrincipal(auth.User("alice")), end: func() { close(ended) }})
 		return accounts[len(accounts)-1]
 	}
 	large := protocol.Record{Value: make([]byte, 14<<20)}

@@ -42,7 +42,7 @@ const (
 type consumerTable struct {
 	mu     sync.Mutex
 	of     map[instanceKey]*consumerInstance
-	places limit.FairShare[auth.Origin] // counts the instances by request.Caller.Origin
+	places limit.FairShare[limit.Client] // counts the instances by request.Caller.Client
 	closed bool
 
 	memory memoryBudget
@@ -58,7 +58,7 @@ type instanceKey struct {
 // consumerInstance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
 type consumerInstance struct {
 	instanceKey
-	owner      auth.Origin
+	owner      limit.Client
 	format     format
 	autoCommit bool
 	reset      kgo.Offset
@@ -107,7 +107,7 @@ func (c *apiRequest) createConsumer() (any, error) {
 	if len(req.Name) > maxNameBytes {
 		return nil, errorf(codeUnprocessable, "The name has more than %d bytes", maxNameBytes)
 	}
-	i := &consumerInstance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Origin(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
+	i := &consumerInstance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Client(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
 	if i.name == "" {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
@@ -220,7 +220,12 @@ func (i *consumerInstance) stop() {
 	}
 	i.client.Close()
 	i.account.close()
-	i.client, i.topics, i.pattern, i.assigned, i.pending, i.consumed = nil, nil, "", nil, nil, nil
+	i.client = nil
+	i.topics = nil
+	i.pattern = ""
+	i.assigned = nil
+	i.pending = nil
+	i.consumed = nil
 }
 
 // withInstance calls f with the consumer instance that the request path names, while holding the instance's lock.
@@ -283,6 +288,10 @@ func (i *consumerInstance) start(c *apiRequest, opts ...kgo.Opt) error {
 	if err != nil {
 		return err
 	}
-	i.client, i.account, i.errors, i.host, i.consumed = client, a, queued, host, kadm.Offsets{}
+	i.client = client
+	i.account = a
+	i.errors = queued
+	i.host = host
+	i.consumed = kadm.Offsets{}
 	return nil
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/web"
 )
 
@@ -54,9 +54,9 @@ type Handler struct {
 	mux          http.ServeMux
 	clients      clientCache
 	consumers    consumerTable
-	converting   *auth.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
-	convertingOf slots               // by caller; see maxConvertingOf
-	dialing      slots               // by address of a broker; see maxDialing
+	converting   *limit.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
+	convertingOf slots                // by caller; see maxConvertingOf
+	dialing      slots                // by address of a broker; see maxDialing
 }
 
 // apiRequest is one request.
@@ -69,7 +69,7 @@ type apiRequest struct {
 
 // NewHandler returns the API.
 func NewHandler(opts Options) *Handler {
-	h := &Handler{opts: opts, converting: auth.NewFairSemaphore(maxConverting, maxWaiting)}
+	h := &Handler{opts: opts, converting: limit.NewFairSemaphore(maxConverting, maxWaiting)}
 	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init()

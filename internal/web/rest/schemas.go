@@ -133,13 +133,13 @@ func (s *schemaAccess) convert(f func() ([]byte, error)) ([]byte, error) {
 		case <-s.c.Context().Done():
 		}
 	}
-	release, err := s.c.h.convertingOf.take(s.c.Context(), s.c.who.Origin())
+	release, err := s.c.h.convertingOf.take(s.c.Context(), s.c.who.Client())
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	turns := s.c.h.converting
-	if !turns.Acquire(s.c.who.Origin()) {
+	if !turns.Acquire(s.c.who.Client()) {
 		return nil, errorf(http.StatusServiceUnavailable, "Too many pending record conversions of this user")
 	}
 	defer turns.Release()

@@ -1,4 +1,4 @@
-package auth
+package limit
 
 import (
 	"net/netip"
@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-func origin(listener, address string) Origin {
-	return Origin{Listener: listener, Address: netip.MustParseAddr(address)}
+func clientAt(listener, address string) Client {
+	return ByNetwork(listener, netip.MustParseAddr(address))
 }
 
 func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 	turns := NewFairSemaphore(1, 3)
-	flood, honest, other := origin("A", "10.0.0.1"), origin("A", "10.0.0.2"), origin("B", "10.0.0.1")
+	flood, honest, other := clientAt("A", "10.0.0.1"), clientAt("A", "10.0.0.2"), clientAt("B", "10.0.0.1")
 	if !turns.Acquire(flood) {
 		t.Fatal("a free turn was refused")
 	}
@@ -22,7 +22,7 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 		turn chan struct{}
 	}
 	var waiting []caller
-	enter := func(name string, from Origin) {
+	enter := func(name string, from Client) {
 		if turn := turns.enqueue(from); turn != nil {
 			waiting = append(waiting, caller{name, turn})
 		}
@@ -62,16 +62,16 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 // A machine with IPv6 may take any address of its network.
 func TestAddressesOfOneNetworkAreOneOrigin(t *testing.T) {
 	turns := NewFairSemaphore(1, 3)
-	turns.Acquire(origin("A", "2001:db8::1"))
+	turns.Acquire(clientAt("A", "2001:db8::1"))
 	for i, address := range []string{"2001:db8::1", "2001:db8::2", "2001:db8::ffff:3"} {
-		if turns.enqueue(origin("A", address)) == nil {
+		if turns.enqueue(clientAt("A", address)) == nil {
 			t.Errorf("caller %d may not wait", i)
 		}
 	}
-	if turns.enqueue(origin("A", "2001:db8::4")) != nil {
+	if turns.enqueue(clientAt("A", "2001:db8::4")) != nil {
 		t.Error("another address of the network lets more callers wait")
 	}
-	other := turns.enqueue(origin("A", "2001:db8:0:1::1"))
+	other := turns.enqueue(clientAt("A", "2001:db8:0:1::1"))
 	if other == nil {
 		t.Fatal("a caller of another network may not wait")
 	}
@@ -81,18 +81,5 @@ func TestAddressesOfOneNetworkAreOneOrigin(t *testing.T) {
 	case <-other:
 	default:
 		t.Error("another network's caller waits for all of the first one")
-	}
-}
-
-func TestNetworkOf(t *testing.T) {
-	for address, want := range map[string]string{
-		"10.0.0.1": "10.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "::1": "::", "2001:db8:1:2:3:4:5:6": "2001:db8:1:2::", "fe80::1%eth0": "fe80::",
-	} {
-		if got := NetworkOf(netip.MustParseAddr(address)); got.String() != want {
-			t.Errorf("%s is of %s, want %s", address, got, want)
-		}
-	}
-	if got := NetworkOf(netip.Addr{}); got.IsValid() {
-		t.Errorf("no address is of %s", got)
 	}
 }

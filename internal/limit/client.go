@@ -1,0 +1,41 @@
+package limit
+
+import "net/netip"
+
+// Client is the key under which the use of a shared resource is counted. The resource's owner chooses what tells clients
+// apart, with [ByPrincipal], [ByNetwork] or [ByPrincipalAndNetwork]. The other fields are zero.
+type Client struct {
+	Principal Principal
+	Listener  string
+	Network   netip.Addr // Invariant: it is a result of NetworkOf
+}
+
+// Principal is the underlying type of auth.Principal, so each is assignable to the other. Package auth imports this one.
+type Principal = struct{ Type, Name string }
+
+// ByPrincipal counts all connections of a principal as one client. It suits clients that have logged in and may have the
+// address of one proxy.
+func ByPrincipal(principal Principal) Client { return Client{Principal: principal} }
+
+// ByNetwork counts all connections from one network to a listener as one client. It suits clients that have not logged
+// in. The listener may be "" if the resource belongs to a single one.
+func ByNetwork(listener string, address netip.Addr) Client {
+	return Client{Listener: listener, Network: NetworkOf(address)}
+}
+
+// ByPrincipalAndNetwork counts all connections of a principal from one network as one client. It suits Kafka's listeners,
+// where many machines may have one principal, such as ANONYMOUS.
+func ByPrincipalAndNetwork(principal Principal, address netip.Addr) Client {
+	return Client{Principal: principal, Network: NetworkOf(address)}
+}
+
+// NetworkOf maps all addresses that one client can use to a single address. Most IPv6 hosts have a /64 network of their own
+// and can use any address in it, so they could evade a per-address limit. Use NetworkOf only for such limits, because other
+// machines may be in the same network.
+func NetworkOf(address netip.Addr) netip.Addr {
+	if address = address.Unmap(); address.Is4() {
+		return address
+	}
+	network, _ := address.Prefix(64)
+	return network.Addr()
+}
